@@ -1,5 +1,4 @@
-//! In anti-entropy, replicas compare Merkle trees of their data, and exchange the records that differ (section 4.7 of the
-//! Dynamo paper).
+//! Anti-entropy: replicas compare Merkle trees of their data and exchange the records that differ (section 4.7 of the Dynamo paper).
 
 mod answer;
 mod exchange;

@@ -1,35 +1,17 @@
-//! Throttles background work in favour of client requests (section 6.5 of the Dynamo paper).
+//! Throttling of background work in favour of client requests (section 6.5 of the Dynamo paper).
 //!
-//! Hint delivery, handoff, anti-entropy and reaping must get done, but no client waits for them. Clients wait for all
-//! other work, the *foreground*. Both kinds of work use the same disks. Therefore a feedback loop limits how much
-//! background work a node may do:
+//! Hint delivery, handoff, anti-entropy and reaping have to happen, but no client waits for them. All other work is *foreground* work. Both kinds share the same disks, so a feedback loop limits how much background work a node may do:
 //!
-//! - **Measure.** The loop measures every access to a replica that a get or put coordinated by this node makes,
-//!   including accesses to this node's own copy. The latency is the time from the request to the reply ("the behavior
-//!   of resource accesses while executing a foreground put/get operation"). An access without a reply, or one that an
-//!   overloaded replica refuses, counts as far too slow.
-//! - **Compare.** The loop compares the 99th percentile over a trailing window with a target. The paper uses 60 s and
-//!   50 ms. After it has lowered the rate, the loop starts with an empty window. Latencies measured at the old rate
-//!   therefore do not count against the new one, and the rate does not keep falling for a whole window after the
-//!   problem is over.
-//! - **Decide.** Sixty times per window, the loop applies additive increase and multiplicative decrease
-//!   ([`next_rate`]). Several nodes that send to one home thus share its disk, as network flows share a link. The rate
-//!   never falls below a floor, because hints must be delivered even when the cluster is overloaded.
-//! - **Limit.** A [token bucket](token_bucket) limits the records per second. Work gets its turn in the order in
-//!   which it asked. The cost of small records on a disk depends on their number, that of large records on their
-//!   size. So each record counts once, and once more for every full [`RECORD_BYTES`]. Batches shrink with the rate,
-//!   because a batch is a burst on a disk, and foreground requests have to wait behind it.
+//! - **Measure.** The loop times every replica access, from request to reply, made by a get or put that this node coordinates ("the behavior of resource accesses while executing a foreground put/get operation"). That includes accesses to its own replica. An access that gets no reply, or that an overloaded replica rejects, counts as far too slow.
+//! - **Compare.** The 99th percentile over a trailing window is compared with a target. The paper uses 60 s and 50 ms. The window is cleared whenever the rate is lowered, so that latencies measured at the old rate do not count against the new one, and the rate does not keep falling for a whole window after the problem has passed.
+//! - **Decide.** Sixty times per window, the loop applies additive increase and multiplicative decrease ([`next_rate`]). Several nodes that send to one home thus share its disk, as network flows share a link. The rate never falls below a floor, because hints must be delivered even when the cluster is overloaded.
+//! - **Limit.** A [token bucket](token_bucket) limits the records per second, first come, first served. The disk cost of small records depends on their number, and that of large records on their size, so each record counts once, plus once for every full [`RECORD_BYTES`]. Batches shrink with the rate, because a batch is a burst of I/O that foreground requests have to queue behind.
 //!
-//! These latencies cover both disks that the background work of this node can slow down: its own disk, and that of the
-//! peer to which it sends data. Response times of client requests would hide the peer's disk, because a quorum does not
-//! wait for the slowest home. The requests that this node serves for its peers are not measured: a replica cannot
-//! distinguish a peer's hint from a client's write, and background work must not throttle itself when there are no
-//! client requests. The latencies include the network, so the target must be longer than a round trip.
+//! These latencies cover both disks that this node's background work can slow down: its own, and that of the peer it sends data to. Client response times would hide the peer's disk, because a quorum does not wait for the slowest home. Requests served for peers are not measured: a replica cannot distinguish a peer's hint from a client's write, and background work must not throttle itself when there are no client requests. The latencies include the network, so the target must be longer than a round trip.
 //!
-//! Below that limit, work also [pauses](pause) between its steps while the node serves foreground requests.
+//! Within that limit, work also [pauses](pause) between steps while the node is serving foreground requests.
 //!
-//! The loop needs no timer. When the next access is measured, or the next background work asks for admission, the loop
-//! first takes all decisions that are due, each as of its own time.
+//! The loop needs no timer. Whenever an access is measured or background work asks for admission, the loop first catches up on all overdue decisions, each as of the time it was due.
 
 mod controller;
 mod latencies;
@@ -52,12 +34,12 @@ const DECISIONS_PER_WINDOW: u32 = 60;
 /// A record counts once more for every full multiple of this size.
 const RECORD_BYTES: u64 = 4_096;
 
-/// Returns the number of additional records that a record with `bytes` of values counts for.
+/// Returns the extra cost, in records, of a record with `bytes` of values.
 pub(crate) fn surcharge(bytes: u64) -> u32 {
     u32::try_from(bytes / RECORD_BYTES).unwrap_or(u32::MAX)
 }
 
-/// Limits the background work of a node. Without a latency target there is no limit.
+/// The throttle on a node's background work. Without a latency target there is no limit.
 #[derive(Debug)]
 pub(crate) struct Background(Option<Control>);
 
@@ -67,7 +49,7 @@ struct Control {
     interval: Duration,
     latencies: Latencies,
     summary: LatencySummary,
-    /// The present limit, in records per second.
+    /// The current limit, in records per second.
     rate: u32,
     bucket: TokenBucket,
     next_decision: Instant,
@@ -88,14 +70,14 @@ pub(crate) enum ThrottleChange {
     Recovered,
 }
 
-/// The present limit on a node's background work, and the measurements behind it.
+/// The current limit on a node's background work, and the measurements behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BackgroundStatus {
     /// The number of records per second that the node may process in the background.
     pub rate: u32,
-    /// The 99th percentile of the latencies at the last decision. It is zero if there were no accesses.
+    /// The 99th percentile of foreground latencies when the rate was last evaluated, or zero if there were no replica accesses.
     pub p99: Duration,
-    /// The number of accesses in that percentile.
+    /// The number of replica accesses from which `p99` was computed.
     pub accesses: u64,
 }
 
@@ -116,28 +98,27 @@ impl Background {
         }
     }
 
-    /// Records an access that a replica refused or did not answer. It counts as at least twice as slow as the target.
+    /// Records an access that a replica rejected or did not answer, as taking at least twice the target.
     pub fn observe_failure(&mut self, now: Instant, latency: Duration) {
         if let Some(Control { limits, .. }) = &self.0 {
             self.observe(now, latency.max(limits.target * 2));
         }
     }
 
-    /// Admits work on `least` to `most` records, now or later. It counts from now on, so the caller does not ask again.
+    /// Admits work on `least` to `most` records, now or later. The budget is reserved immediately, so the caller does not ask again.
     pub fn admit(&mut self, now: Instant, least: u32, most: u32) -> Admission {
         let Some(control) = &mut self.0 else { return Admission { records: most.max(1), at: now } };
         control.advance(now);
         control.bucket.take(now, control.rate, least, most)
     }
 
-    /// Admits the step after `last` with at most `most` records, and makes it the last one. The work pauses first if a
-    /// foreground request has arrived during the last step or the wait before it.
+    /// Admits the next step, with at most `most` records, and stores it in `last`. The step is preceded by a pause if a foreground request arrived during the previous step or the wait before it.
     pub fn admit_step(&mut self, now: Instant, most: u32, last: &mut Option<LastStep>) -> Admission {
         let mut admission = self.admit(now, 1, most);
         if let (Some(control), Some(last)) = (&self.0, *last)
             && control.last_request.is_some_and(|at| at >= last.admitted)
         {
-            // Pauses never push the work below the lowest rate.
+            // Pauses never slow the work below the minimum rate.
             let period_max = Duration::from_secs(admission.records.into()) / control.limits.floor;
             admission.at = admission.at.max(now + last.pause(now, control.pause_factor, period_max));
         }
@@ -145,14 +126,14 @@ impl Background {
         admission
     }
 
-    /// Records that a request has arrived for which a client probably waits.
+    /// Records the arrival of a request that a client is probably waiting for.
     pub fn note_request(&mut self, now: Instant) {
         if let Some(control) = &mut self.0 {
             control.last_request = Some(now);
         }
     }
 
-    /// Charges work that was not admitted before. Other background work waits until the bucket has filled up again.
+    /// Charges for work that bypassed admission. Other background work waits until the bucket has refilled.
     pub fn charge(&mut self, now: Instant, cost: u32) {
         if let Some(control) = &mut self.0 {
             control.advance(now);
@@ -160,7 +141,7 @@ impl Background {
         }
     }
 
-    /// Returns each change only once.
+    /// Returns whether throttling has started or stopped since the last call.
     pub fn take_throttle_change(&mut self) -> Option<ThrottleChange> {
         let control = self.0.as_mut()?;
         let throttled = control.rate < control.limits.ceiling;
@@ -193,9 +174,9 @@ impl Control {
         }
     }
 
-    /// Takes every decision that is due, each as of its own time. The result is the same as with a timer.
+    /// Catches up on overdue decisions, each as of the time it was due, with the same result as a timer would give.
     fn advance(&mut self, now: Instant) {
-        // If nothing has happened for this long, the window is empty and the rate has risen to its ceiling again.
+        // After this much idle time, the window is empty and the rate is back at its ceiling.
         let idle = || self.interval * (DECISIONS_PER_WINDOW + STEPS + 1);
         if now > self.next_decision && now.since(self.next_decision) > idle() {
             self.latencies.clear();
@@ -238,8 +219,7 @@ mod tests {
         background.status().unwrap().rate
     }
 
-    /// Records a hundred accesses per second that take `ms` each, for `seconds` from the time `from` on. It returns the
-    /// end time.
+    /// Records 100 accesses per second that take `ms` each, for `seconds` starting at `from`. Returns the end time.
     fn run_foreground(background: &mut Background, from: u64, seconds: u64, ms: u64) -> u64 {
         for at in (0..seconds * 100).map(|i| from + i * 10 * MS) {
             background.observe(Instant(at), Duration::from_millis(ms));

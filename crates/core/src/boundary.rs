@@ -1,4 +1,4 @@
-//! Defines the interface between the core and its driver: [`Input`], [`Output`], and the caller's [`Outbox`].
+//! The interface between the core and its driver: [`Input`], [`Output`] and the caller's [`Outbox`].
 
 pub(crate) mod event;
 pub(crate) mod input;
@@ -20,97 +20,154 @@ use crate::membership::{Change, MetadataValue, Plan, PlanError};
 use crate::time::WallTime;
 use crate::version::{Context, Dot, Policy, SIBLINGS_MAX, Siblings, Value};
 
+/// A client's request to read or write one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ClientRequest {
+    /// The driver's ID for this call, echoed in the [`ClientReply`].
     pub call: CallId,
-    /// The client's id for the request. It stays the same when the client retries.
+    /// The client's ID for the request, which stays the same across retries.
     pub request: RequestId,
+    /// The key to read or write.
     pub key: Key,
+    /// The operation to perform.
     pub op: ClientOp,
-    /// `None`: [`Config::request_timeout`](crate::Config) applies. A request ends after ten minutes at the latest, unless
-    /// that setting is longer.
+    /// The time limit, or `None` for [`Config::request_timeout`](crate::Config::request_timeout). Capped at ten minutes, or at that setting if it is longer.
     pub timeout: Option<Duration>,
 }
 
+/// An operation on one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClientOp {
-    /// A get also repairs the homes that it finds outdated.
+    /// Reads the key, and repairs any stale homes that it finds.
     Get(ReadOptions),
-    /// A put of [`Value::Tombstone`] deletes the key.
-    Put { context: Context, value: Value, options: WriteOptions },
-    /// A request to change a data type, or create it. The coordinator applies the change to its own copy, so the client
-    /// does not have to read the key first. The change removes only what the versions in `context` contain. If some of
-    /// them have not arrived at the coordinator yet, their content is removed when they arrive. `None`: the change
-    /// removes what it finds on the coordinator.
-    Update { op: Op, context: Option<Context>, options: WriteOptions },
-    /// A request to merge a whole state into the key, for an import. The versions keep their dots, so a repetition changes
-    /// nothing. The answer has no dot, and the condition in `options` has no effect.
-    Merge { siblings: Siblings, options: WriteOptions },
+    /// Writes a value. Writing [`Value::Tombstone`] deletes the key.
+    Put {
+        /// The versions that the client has seen, which this write supersedes.
+        context: Context,
+        /// The value to store.
+        value: Value,
+        /// The quorums and other options.
+        options: WriteOptions,
+    },
+    /// Creates or modifies a data type (CRDT). The coordinator applies the operation to its own replica, so the client does not have to read the key first.
+    Update {
+        /// The operation to apply.
+        op: Op,
+        /// The versions that the client has seen. The operation removes only their content, including that of versions that reach the coordinator later. With `None`, it removes whatever the coordinator currently has.
+        context: Option<Context>,
+        /// The quorums and other options.
+        options: WriteOptions,
+    },
+    /// Merges a full state into the key, for imports. The versions keep their dots, so retries are idempotent. The answer has no dot.
+    Merge {
+        /// The state to merge.
+        siblings: Siblings,
+        /// The quorums and other options. The condition is ignored.
+        options: WriteOptions,
+    },
 }
 
-/// Any node can execute an operator's request, because gossip spreads the result.
+/// An operator's request. Any node can execute it, because gossip spreads the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AdminRequest {
+    /// The driver's ID for this call, echoed in the [`AdminReply`].
     pub call: CallId,
+    /// The operation to perform.
     pub op: AdminOp,
 }
 
+/// An operation on the cluster's membership, bucket properties or metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AdminOp {
-    /// This replaces any change that is already staged for `node`.
-    Stage { node: NodeId, change: Change },
-    /// A request to discard all staged changes.
+    /// Stages a membership change, replacing any that is already staged for `node`.
+    Stage {
+        /// The node that the change applies to.
+        node: NodeId,
+        /// The change to stage.
+        change: Change,
+    },
+    /// Discards all staged changes.
     Clear,
-    /// A request to return what a commit would do.
+    /// Reports what a commit would do.
     Plan,
-    /// A request to commit the staged changes, unless the plan differs from the one that the operator was shown.
-    /// `None`: they are committed anyway.
-    Commit { shown: Option<Plan> },
-    /// Properties that are not listed stay as they are.
-    SetProps { bucket: Bucket, props: Props },
-    /// The bucket loses its own properties, so that the defaults apply again.
-    ResetProps { bucket: Bucket },
-    /// This replaces the properties of an inactive type with the same name, and fails for an active one.
-    CreateType { name: Vec<u8>, props: Props },
-    /// Clients can use a bucket type only after its activation, which cannot be undone.
-    ActivateType { name: Vec<u8> },
-    /// The bucket type must be active. Properties that are not listed stay as they are.
-    SetTypeProps { name: Vec<u8>, props: Props },
-    /// A request to change the metadata that all nodes store for their drivers. `None` removes an entry. Either all
-    /// changes are applied, or none.
-    SetMetadata { changes: Vec<(Vec<u8>, Option<MetadataValue>)> },
-    /// A request to stage a higher N.
-    StageN { n: u8 },
-    /// A request to take the current ring change back. Leaving homes stay.
-    /// The nodes that it has added leave again, or are removed if they are `dead`.
-    Cancel { dead: Vec<NodeId> },
+    /// Commits the staged changes.
+    Commit {
+        /// The plan that the operator reviewed. The commit fails if the current plan differs. With `None`, it is unconditional.
+        shown: Option<Plan>,
+    },
+    /// Sets properties of a bucket.
+    SetProps {
+        /// The bucket to change.
+        bucket: Bucket,
+        /// The properties to set. Those that are unset here keep their values.
+        props: Props,
+    },
+    /// Removes a bucket's properties, so that the defaults apply again.
+    ResetProps {
+        /// The bucket to reset.
+        bucket: Bucket,
+    },
+    /// Creates a bucket type. Replaces the properties of an inactive type with the same name, and fails for an active one.
+    CreateType {
+        /// The name of the type.
+        name: Vec<u8>,
+        /// Its properties.
+        props: Props,
+    },
+    /// Activates a bucket type, so that clients can use it. This cannot be undone.
+    ActivateType {
+        /// The name of the type.
+        name: Vec<u8>,
+    },
+    /// Sets properties of an active bucket type.
+    SetTypeProps {
+        /// The name of the type.
+        name: Vec<u8>,
+        /// The properties to set. Those that are unset here keep their values.
+        props: Props,
+    },
+    /// Atomically changes the metadata that every node stores on behalf of its driver.
+    SetMetadata {
+        /// The name and new value of each entry. `None` removes the entry.
+        changes: Vec<(Vec<u8>, Option<MetadataValue>)>,
+    },
+    /// Stages an increase of N.
+    StageN {
+        /// The new N.
+        n: u8,
+    },
+    /// Rolls back the ring change in progress. Homes that were leaving stay, and the nodes that the change added leave again.
+    Cancel {
+        /// The added nodes that will not come back. They are removed instead of leaving gracefully.
+        dead: Vec<NodeId>,
+    },
 }
 
+/// The response to an [`AdminRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AdminReply {
+    /// The call that this answers.
     pub call: CallId,
-    /// The present plan, or the plan that was committed. `None`: nothing is staged. Changes of properties, bucket types
-    /// and metadata also return `None`. They are then in force on this node, and saved on its disk.
+    /// The current or just committed plan, or `None` if nothing is staged. Changes to properties, bucket types and metadata also return `None`, once they are in effect on this node and saved to its disk.
     pub result: Result<Option<Plan>, PlanError>,
 }
 
-/// The conditions under which a get succeeds. The names are Riak's.
+/// The conditions for a get to succeed, named as in Riak.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ReadOptions {
     /// The number of replicas that must reply.
     pub r: Quorum,
-    /// The number of homes among them. `None`: the bucket's value applies. With a count of 0, no home is required.
+    /// How many of those replicas must be homes (primary replicas), or `None` for the bucket's setting. With a count of 0, none is required.
     pub pr: Option<Quorum>,
-    /// The number of distinct nodes among them. `None`: the bucket's value applies. This acts as a second R.
+    /// How many distinct nodes must reply, or `None` for the bucket's setting. Acts as a second R.
     pub node_confirms: Option<u8>,
-    /// This is true if a "not found" from a home counts towards R. `None`: the bucket's value applies.
+    /// Whether a "not found" from a home counts towards R, or `None` for the bucket's setting.
     pub notfound_ok: Option<bool>,
-    /// This is true if a majority of homes without the key is enough for a "not found" response. It only matters if
-    /// `notfound_ok` is off. `None`: the bucket's value applies.
+    /// Whether to respond "not found" as soon as a majority of the homes lack the key, or `None` for the bucket's setting. Only matters if `notfound_ok` is off.
     pub basic_quorum: Option<bool>,
-    /// This is true if fallbacks may reply for homes.
+    /// Whether fallbacks may reply in place of homes.
     pub sloppy: bool,
-    /// The number of homes of the key. `None`: the bucket's value applies, which is also the maximum.
+    /// The number of homes of the key, or `None` for the bucket's setting, which is also the maximum.
     pub n: Option<u8>,
 }
 
@@ -128,28 +185,24 @@ impl Default for ReadOptions {
     }
 }
 
-/// The conditions under which a put succeeds. The names are Riak's.
+/// The conditions for a put to succeed, named as in Riak.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteOptions {
     /// The number of replicas that must store the write.
     pub w: Quorum,
-    /// The number of homes among them. `None`: the bucket's value applies. With a count of 0, no home is required.
+    /// How many of those replicas must be homes (primary replicas), or `None` for the bucket's setting. With a count of 0, none is required.
     pub pw: Option<Quorum>,
-    /// The number of replicas that must store the write durably. `None`: the bucket's value applies. With a count of 0,
-    /// there is no such condition. Every acknowledgement here means a durable copy, so this acts as a second W.
+    /// The number of replicas that must store the write durably, or `None` for the bucket's setting. A count of 0 imposes no condition. Replicas acknowledge only durable writes, so this acts as a second W.
     pub dw: Option<Quorum>,
-    /// The number of distinct nodes among them. `None`: the bucket's value applies. This also acts as a second W.
+    /// How many distinct nodes must store the write, or `None` for the bucket's setting. Also acts as a second W.
     pub node_confirms: Option<u8>,
-    /// This is true if fallbacks may store the write for homes. If not, the put needs W homes, and only the coordinator
-    /// stores hints.
+    /// Whether fallbacks may store the write in place of homes. If not, the put needs W homes, and only the coordinator stores hints.
     pub sloppy: bool,
-    /// The number of homes of the key. `None`: the bucket's value applies, which is also the maximum.
+    /// The number of homes of the key, or `None` for the bucket's setting, which is also the maximum.
     pub n: Option<u8>,
-    /// A condition for the write. **The check is not atomic**: the coordinator first runs a get with the default R,
-    /// then the put. If two clients send such puts at the same time, both gets can come before both puts, and then both
-    /// clients write.
+    /// A precondition for the write. **The check is not atomic**: the coordinator runs a get with the default R, then the put. If two clients send such puts concurrently, both gets can precede both puts, and both writes succeed.
     pub condition: Option<Condition>,
-    /// The seconds after which the value expires, or 0 for never. `None`: the bucket's value applies. A delete ignores it.
+    /// The time to live in seconds (0 for no expiry), or `None` for the bucket's setting. Ignored by deletes.
     pub ttl: Option<u32>,
 }
 
@@ -177,6 +230,7 @@ impl Default for WriteOptions {
     }
 }
 
+/// A precondition for a put.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Condition {
     /// Riak's `if_none_match`: the key does not exist.
@@ -185,68 +239,77 @@ pub enum Condition {
     NotModified(Context),
 }
 
+/// Why a [`Condition`] was not met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum UnmetCondition {
+    /// The key exists, which violates [`Condition::NoneMatch`].
     Found,
+    /// The key does not exist, which violates [`Condition::NotModified`].
     NotFound,
+    /// The key has changed since the client read it, which violates [`Condition::NotModified`].
     Modified,
 }
 
+/// The quorum that a [`ClientError::QuorumUnmet`] refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum QuorumKind {
     /// The number of replies to a get.
     R,
     /// The number of replies to a get that come from homes.
     Pr,
-    /// The number of copies of a put.
+    /// The number of replicas that store a put.
     W,
-    /// The number of copies of a put on homes.
+    /// The number of homes that store a put.
     Pw,
 }
 
 /// A number of distinct nodes, in the forms that Riak supports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Quorum {
-    /// The bucket's value, or else the node's configured value.
+    /// The bucket's setting, or else the node's.
     #[default]
     Default,
+    /// One node.
     One,
+    /// More than half of N. Riak calls this `quorum`.
     Majority,
+    /// All N nodes.
     All,
+    /// An explicit number of nodes.
     Count(u8),
 }
 
+/// The response to a [`ClientRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ClientReply {
+    /// The call that this answers.
     pub call: CallId,
+    /// The outcome of the request.
     pub result: Result<Answer, ClientError>,
 }
 
 /// The response to a successful request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Answer {
-    /// The merged state of the key after a get, or the state that a put left on its coordinator. If the state of a get
-    /// has no versions, or only tombstones, the key was not found, but its context is still valid. If the bucket
-    /// returns only one value to clients, this contains only that value.
+    /// The merged state of the key after a get, or the state on the coordinator after a put. If a get returns no versions, or only tombstones, the key was not found, but its context is still valid. For a bucket that returns a single value to clients, this contains only that value.
     pub siblings: Siblings,
-    /// The context of the client after this response, if `siblings` does not contain all versions. It includes the
-    /// versions that the client does not see, so that the client's next write replaces them, too.
+    /// The client's context, if `siblings` omits some versions. It covers the hidden versions, so that the client's next write supersedes them too.
     pub seen: Option<Context>,
     /// The dot of the write, if this answers a put.
     pub dot: Option<Dot>,
-    /// The distinct nodes whose replies met the quorum, in the order of arrival.
+    /// The distinct nodes whose replies formed the quorum, in order of arrival.
     pub by: Vec<NodeId>,
 }
 
 impl Answer {
-    /// Returns the response for a client of a bucket with `policy`, if the key has this `state`.
+    /// Creates the response for a key with this `state`, in a bucket with this `policy`.
     pub fn new(state: &Siblings, policy: Policy, dot: Option<Dot>, by: Vec<NodeId>) -> Self {
         let siblings = state.visible(policy);
         let is_all = siblings.versions().len() == state.versions().len();
         Self { siblings, seen: if is_all { None } else { Some(state.context()) }, dot, by }
     }
 
-    /// Returns the response at the time `now`, which has tombstones in place of the expired values.
+    /// Replaces the values that have expired by `now` with tombstones.
     pub(crate) fn expired(mut self, now: impl FnOnce() -> WallTime) -> Self {
         if self.siblings.next_expiry().time().is_some() {
             self.siblings = self.siblings.expired(now());
@@ -258,46 +321,77 @@ impl Answer {
     pub fn context(&self) -> Context {
         let shown = self.siblings.context();
         let Some(Context(seen)) = &self.seen else { return shown };
-        // Coordinators of an older release do not send the time of the latest version that `seen` covers.
+        // Coordinators running an older release do not send the time of the latest version that `seen` covers.
         let latest = seen.latest().max(shown.0.latest());
         Context(seen.clone().with_latest(latest))
     }
 }
 
-/// Each variant says what has happened to the data.
+/// Why a client request failed. Each variant documents whether the write may have been applied.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClientError {
-    /// Nothing was done.
+    /// The request is invalid, and was not applied.
     Invalid(InvalidRequest),
-    /// This node has too many requests in flight. With a `limit` of 0, the request has waited too long. Nothing was done.
-    Overloaded { limit: u32 },
-    /// `got` nodes may have stored the put, and more may follow.
-    Timeout { needed: u8, got: u8 },
-    /// All available nodes have replied, but too many with an error. `got` nodes may have stored the put.
-    QuorumUnmet { quorum: QuorumKind, needed: u8, got: u8 },
-    /// The condition of the put is not met. Nothing was written.
+    /// This node has too many requests in flight. The request was not applied.
+    Overloaded {
+        /// The limit that was reached, or 0 if the request was queued for too long.
+        limit: u32,
+    },
+    /// The quorum was not reached in time. `got` nodes may have stored a put, and more may follow.
+    Timeout {
+        /// The number of replies required.
+        needed: u8,
+        /// The number of successful replies received.
+        got: u8,
+    },
+    /// All available nodes have replied, but too many with an error. `got` nodes may have stored a put.
+    QuorumUnmet {
+        /// The quorum that was not met.
+        quorum: QuorumKind,
+        /// The number of replies required.
+        needed: u8,
+        /// The number of successful replies received.
+        got: u8,
+    },
+    /// The put's precondition was not met. Nothing was written.
     Unfit(UnmetCondition),
-    /// This node is not a member of the cluster: not yet, or no longer. Nothing was done.
+    /// This node has not joined the cluster yet, or has left it. The request was not applied.
     NotAMember,
-    /// The store of the coordinator failed. It has not stored the put, and has not sent it to any other node.
+    /// The coordinator's store failed. The put was neither stored there nor sent to any other node.
     StorageFailed,
-    /// This node does not know an active bucket type with this name, perhaps not yet. Nothing was done.
+    /// This node knows of no active bucket type with this name, though gossip may still bring one. The request was not applied.
     NoType,
-    /// The data type does not support the operation. Nothing was changed.
+    /// The data type rejected the operation. Nothing was changed.
     Refused(Refusal),
-    /// The write would have added a sibling to a key whose siblings already take `bytes`. They would have become larger
-    /// than `limit`, or more than [`SIBLINGS_MAX`]. Nothing was done. The node accepts a write with the context of a get,
-    /// because that leaves only one version.
-    SiblingsTooLarge { key: Key, bytes: u64, limit: u64 },
+    /// The write would have added a sibling beyond the size limit, or beyond [`SIBLINGS_MAX`], and was not applied. A write with the context of a get is still accepted, because it leaves only one version.
+    SiblingsTooLarge {
+        /// The key that was to be written.
+        key: Key,
+        /// The total size of its existing siblings.
+        bytes: u64,
+        /// The limit on that size, [`Config::siblings_bytes_max`](crate::Config::siblings_bytes_max).
+        limit: u64,
+    },
 }
 
+/// Why a request is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum InvalidRequest {
-    /// A quorum is zero, or greater than N.
-    Quorum { asked: u8, n: u8 },
-    /// The requested N is zero, or greater than the configured N.
-    Replicas { asked: u8, n: u8 },
-    /// The request changes a data type in a bucket that does not keep siblings, and would lose concurrent changes.
+    /// A quorum is zero or greater than N.
+    Quorum {
+        /// The requested quorum.
+        asked: u8,
+        /// The N of the request.
+        n: u8,
+    },
+    /// The requested N is zero or greater than the configured N.
+    Replicas {
+        /// The requested N.
+        asked: u8,
+        /// The configured N.
+        n: u8,
+    },
+    /// The request modifies a data type in a bucket that does not keep siblings, which would lose concurrent changes.
     OneValue,
 }
 
@@ -330,8 +424,8 @@ impl fmt::Display for ClientError {
             Self::Refused(refusal) => write!(f, "{refusal}; nothing was changed"),
             Self::SiblingsTooLarge { key, bytes, limit } => write!(
                 f,
-                "too many siblings: those of {key} take {bytes} bytes, and siblings_bytes_max is {limit}; a key may have \
-                 {SIBLINGS_MAX} siblings; read the key, and write one value with the context (vclock) of that read; \
+                "too many siblings: the siblings of {key} take {bytes} bytes, and siblings_bytes_max is {limit}; a key may have at most \
+                 {SIBLINGS_MAX} siblings; read the key and write one value with the context (vclock) of that read; \
                  nothing was done"
             ),
         }

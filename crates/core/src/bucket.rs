@@ -1,4 +1,4 @@
-//! Defines buckets, their types and their properties. They are part of the cluster's state, which gossip spreads.
+//! Buckets, bucket types and their properties. They are part of the cluster state, which is spread by gossip.
 
 mod props;
 mod types;

@@ -1,13 +1,11 @@
-//! Converts any value that implements `Hash` to bytes that are the same on every platform. Digests of traces, of a
-//! node's outputs and of cluster plans are hashes of these bytes.
+//! A platform-independent byte encoding of any value that implements `Hash`. Digests of traces, of a node's outputs and of cluster plans are hashes of these bytes.
 
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_128;
 
-/// A `Hasher` that collects the bytes instead of hashing them: integers are little-endian, and lengths have 64 bits.
-/// Pass it to [`Hash::hash`], then hash the collected bytes with a hash function that never changes.
+/// A `Hasher` that collects the bytes instead of hashing them. Integers are little-endian, and lengths are 64 bits wide. Pass it to [`Hash::hash`], then feed the collected bytes to a stable hash function.
 #[derive(Debug, Default)]
 pub struct CanonicalBytes(Vec<u8>);
 
@@ -24,13 +22,13 @@ impl CanonicalBytes {
         self.0.truncate(len);
     }
 
-    /// Keeps the allocated memory.
+    /// Clears the bytes, keeping the allocation.
     pub fn clear(&mut self) {
         self.0.clear();
     }
 }
 
-/// Returns the xxh3-128 hash of `value`. It is the same on every platform.
+/// Returns the xxh3-128 hash of `value`, which is the same on every platform.
 pub(crate) fn digest(value: &impl Hash) -> u128 {
     let mut bytes = CanonicalBytes::with_capacity(512);
     value.hash(&mut bytes);
@@ -46,7 +44,7 @@ macro_rules! little_endian {
     };
 }
 
-// The methods are `#[inline]`, so that other crates can inline them: writing a word takes less time than a call.
+// `#[inline]` lets other crates inline these methods: writing a word is cheaper than a call.
 impl Hasher for CanonicalBytes {
     /// Always returns 0, because this type computes no hash.
     fn finish(&self) -> u64 {

@@ -1,5 +1,4 @@
-//! Decides which versions of an answer a client gets. The context always covers the others too, so the client's next write
-//! replaces them.
+//! The versions of an answer that a client gets to see. The context always covers the hidden ones too, so the client's next write supersedes them.
 
 mod expired_siblings;
 mod merged_data_types;
@@ -12,8 +11,7 @@ use crate::Answer;
 use crate::id::RequestId;
 
 impl Answer {
-    /// Hides expired siblings and the copies of a write that was done twice, and merges the versions of a data type. A driver
-    /// calls this before it responds to `request`.
+    /// Hides expired siblings and the duplicates of a write that was applied twice, and merges the versions of a data type. Drivers call this before responding to `request`.
     #[must_use]
     pub fn shown_to_client(self, request: RequestId) -> Self {
         without_expired_siblings(with_merged_data_types(without_copies(self), request))

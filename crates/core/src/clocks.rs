@@ -1,11 +1,8 @@
-//! Finds the time by which values expire: that of the majority of the members' clocks.
+//! The time against which values expire, taken from a majority of the members' clocks.
 //!
-//! A node keeps the last reading of each peer's clock, and advances it by its own monotonic clock. So a reading stays good
-//! while its peer is down, and it outvotes a jump of the node's own wall clock.
+//! A node keeps the last reading of each peer's clock, and advances it with its own monotonic clock. A reading therefore stays valid while its peer is down, and can outvote a jump of the node's own wall clock.
 //!
-//! Where the readings leave a doubt, the value lives longer: reads take the earlier time, and writes the later one. One
-//! such doubt is a wall clock that has gained on the monotonic one. Either it has jumped, or the machine has slept and all
-//! readings are behind. Only new readings can tell.
+//! When the readings are ambiguous, values live longer: reads use the earlier time, and writes the later one. One such case is a wall clock that has gained on the monotonic clock. Either it has jumped, or the machine was suspended and all readings are behind. Only fresh readings can distinguish the two.
 
 #[cfg(test)]
 mod laws;
@@ -18,23 +15,22 @@ use crate::cx::Env;
 use crate::id::NodeId;
 use crate::time::{Instant, Now, WallTime};
 
-/// Clocks agree if they differ by at most this much, which is the unit of a time to live.
+/// Clocks agree if they differ by at most one second, the resolution of a time to live.
 const TOLERANCE_US: u64 = 1_000_000;
-/// A reading can arrive before the news that its peer is a member, so a node keeps this many readings of other nodes.
+/// The number of readings kept for non-members, since a reading can arrive before this node learns that its peer has joined.
 const STRANGERS_MAX: usize = 1_024;
 
-/// The answer of a peer to the question what time it is.
+/// A reading of a peer's wall clock.
 ///
-/// A driver that [compares clocks](crate::NodeConfig::compares_clocks) asks each peer when it connects to it, again
-/// [after a while](Self::repeat_after), and when its own clock [has jumped](crate::Status::clock_jumps).
+/// A driver that [compares clocks](crate::NodeConfig::compares_clocks) queries each peer on connecting to it, [periodically](Self::repeat_after) after that, and whenever its own clock [jumps](crate::Status::clock_jumps).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct ClockReading {
-    /// The node that has answered.
+    /// The node whose clock was read.
     pub peer: NodeId,
-    /// The clocks of this node when it asked.
+    /// This node's clocks when it sent the query.
     pub asked: Now,
-    /// The peer's wall clock showed this between the question and the arrival of the answer.
+    /// The peer's wall clock at some point between the query and the arrival of the reply.
     pub shown: WallTime,
 }
 
@@ -44,28 +40,26 @@ impl ClockReading {
         Self { peer, asked, shown }
     }
 
-    /// Returns the time until the driver asks again. It is short while the clocks disagree. Otherwise, a clock that has
-    /// been put right could form a majority with the next one that goes wrong.
+    /// Returns how long the driver should wait before querying the peer again. The delay is short while the clocks disagree, or else the stale reading of a since corrected clock could form a majority with the next clock that goes wrong.
     pub fn repeat_after(&self) -> Duration {
         Duration::from_secs(if self.shown.0.abs_diff(self.asked.wall.0) > TOLERANCE_US { 1 } else { 30 })
     }
 
-    /// Returns the peer's time at `now`, if this machine has slept for `slept_us`. Of the times that the round trip allows,
-    /// it is the nearest to this node's. So a slow answer changes nothing between right clocks.
+    /// Returns the peer's time at `now`, assuming that this machine was suspended for `slept_us`. Of the times consistent with the round trip, picks the one nearest to this node's, so that a slow reply has no effect between correct clocks.
     fn advanced(&self, arrived: Instant, now: Now, slept_us: u64) -> WallTime {
         let since = |then| self.shown.0.saturating_add(micros(then, now.monotonic)).saturating_add(slept_us);
         WallTime(now.wall.0.max(since(arrived)).min(since(self.asked.monotonic)))
     }
 }
 
-/// The present time, as far as a node knows the clocks of the members.
+/// The current time, according to this node's readings of the members' clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ClusterTime {
     /// More than half of the clocks have reached this time.
     pub for_reads: WallTime,
     /// More than half of the clocks have not passed this time.
     pub for_writes: WallTime,
-    /// This is false if too few clocks are known. The two times then count only the known ones.
+    /// Whether a majority of the clocks are known. If not, the two times consider only the known ones.
     pub has_majority: bool,
 }
 
@@ -82,11 +76,11 @@ impl ClusterTime {
 
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
-    /// Each reading comes with the time of its arrival.
+    /// The last reading of each peer, and when it arrived.
     readings: BTreeMap<NodeId, (ClockReading, Instant)>,
     last_input: Option<Now>,
     pub jumps: u64,
-    /// Requests wait for readings until this time at most.
+    /// The deadline until which requests may wait for readings.
     pub wait_ends_at: Instant,
 }
 
@@ -95,7 +89,7 @@ impl Clocks {
         self.readings.insert(reading.peer, (reading, arrived));
     }
 
-    /// `peers` are all members but this node.
+    /// `peers` must be all members other than this node.
     fn time(&self, now: Now, peers: impl Iterator<Item = NodeId>) -> ClusterTime {
         let mut members = 1;
         let mut times = Vec::with_capacity(self.readings.len() + 1);
@@ -119,7 +113,7 @@ impl Clocks {
 }
 
 impl Env {
-    /// The cost grows with the number of members.
+    /// Takes time linear in the number of members.
     pub fn cluster_time(&self, now: Now) -> ClusterTime {
         if !self.config.compares_clocks {
             return ClusterTime { for_reads: now.wall, for_writes: now.wall, has_majority: true };
@@ -134,7 +128,7 @@ impl Env {
         self.clocks.add(reading, now);
     }
 
-    /// Call this before each input. It notices a jump of the wall clock against the monotonic one.
+    /// Detects a jump of the wall clock relative to the monotonic clock. Must be called before each input.
     pub fn watch_own_clock(&mut self, now: Now) {
         let expected = self.clocks.last_input.replace(now).map(|last| steady_wall(last, now.monotonic));
         if expected.is_some_and(|expected| expected.abs_diff(now.wall.0) > TOLERANCE_US) {
@@ -143,12 +137,12 @@ impl Env {
         }
     }
 
-    /// Gives the peers as long to tell their time as a replica has for a reply.
+    /// Gives the peers one replica timeout to report their time.
     pub fn expect_clock_readings(&mut self, now: Instant) {
         self.clocks.wait_ends_at = now + self.config.replica_timeout;
     }
 
-    /// Returns whether requests have to wait, because the time is in doubt and readings should be on their way.
+    /// Returns whether requests have to wait, because the time is uncertain and readings are expected.
     pub fn awaits_clocks(&self, now: Now) -> bool {
         now.monotonic < self.clocks.wait_ends_at && !self.cluster_time(now).is_certain()
     }

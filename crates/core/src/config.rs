@@ -1,4 +1,4 @@
-//! Defines the configuration of a node ([`Config`]), and the facts about one start of its store ([`Boot`]).
+//! A node's configuration ([`Config`]), and what its store reports at startup ([`Boot`]).
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -17,22 +17,22 @@ use crate::replica::HintTotal;
 use crate::ring::Ring;
 use crate::version::Policy;
 
-/// The names of limits end in `_max` and contain the unit. When a client request would exceed a limit, the node
-/// refuses it with an `Overloaded` error that names the limit.
+/// The configuration of a node.
+///
+/// The names of limits end in `_max` and include the unit. A client request that would exceed a limit is rejected with an error that reports the limit.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The id must stay the same over restarts, even after the loss of the disk.
+    /// This node's ID. Must stay the same across restarts, even after the loss of the disk.
     pub node: NodeId,
-    /// The name and address under which other nodes reach this node.
+    /// The name and address at which other nodes reach this node.
     pub contact: Contact,
-    /// The nodes that found the cluster. They must all have the same settings. Any other node is a new node, and asks
-    /// the founders to admit it.
+    /// The founding members of the cluster, which must all have the same settings. Any other node is a joining node, and asks them to admit it.
     pub founders: Vec<NodeId>,
-    /// The ring with which the cluster was founded. The cluster's state contains the present ring.
+    /// The ring with which the cluster was bootstrapped. The current ring is part of the cluster state.
     pub ring: Ring,
-    /// The weights and zones of the founders. A founder without an entry has weight 1 and no zone.
+    /// The weights and zones of the founding members. A member without an entry has weight 1 and no zone.
     pub shares: BTreeMap<NodeId, Share>,
-    /// N: the number of homes of a key.
+    /// N, the number of homes (primary replicas) of a key.
     pub n: u8,
     /// R, if neither the get nor its bucket sets it.
     pub r: Quorum,
@@ -40,14 +40,13 @@ pub struct Config {
     pub w: Quorum,
     /// The policy for concurrent versions, if the bucket does not set one.
     pub policy: Policy,
-    /// The choice of the homes that a get asks first.
+    /// How a get chooses the homes to contact first.
     pub read_policy: ReadPolicy,
     /// The time limit of a client request that does not set one.
     pub request_timeout: Duration,
-    /// The time after which another node replaces a replica that does not reply.
+    /// How long to wait for a replica's reply before another node stands in for it.
     pub replica_timeout: Duration,
-    /// The time that a coordinator has to accept a forwarded put. After that, the next coordinator is asked. A store that
-    /// completes no update for four times this time counts as hung, and other nodes coordinate the puts.
+    /// How long a coordinator has to accept a forwarded put before the next one is tried. A store that completes no update for four times as long is considered hung, and other nodes coordinate its puts.
     pub forward_timeout: Duration,
     /// The number of consecutive requests without a reply after which a peer is suspected.
     pub suspect_after: u32,
@@ -59,72 +58,54 @@ pub struct Config {
     pub hint_interval: Duration,
     /// The maximum number of hints in flight to one home.
     pub hint_batch_max: u32,
-    /// The maximum size of the values that this node stores hints for, per home. A tombstone or an empty value counts
-    /// as one byte. Beyond the limit, the node refuses hints, and the home has to wait for anti-entropy.
+    /// The maximum total size of the values for which this node stores hints, per home. A tombstone or an empty value counts as one byte. Beyond the limit, the node rejects hints, and the home has to wait for anti-entropy.
     pub hint_bytes_max: u64,
-    /// The maximum size of the siblings of one key, in bytes of values. Beyond the limit, the node refuses writes of
-    /// clients that would add a sibling. It still accepts writes that leave no siblings, and everything that other
-    /// nodes send. The same applies to their number ([`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX)). The node reports a
-    /// key when its siblings exceed a quarter of a limit. `None`: neither their size nor their number is limited.
+    /// The maximum total size of the values of one key's siblings. Beyond this size, or beyond [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX) siblings, the node rejects client writes that would add a sibling. It still accepts writes that leave no siblings, and everything that other nodes send. Keys whose siblings exceed a quarter of either limit are reported. `None` disables both limits.
     pub siblings_bytes_max: Option<u64>,
-    /// The maximum [size](crate::datatype::DataType::size_bytes) of a data type. The node refuses changes that would make one
-    /// grow beyond it, but accepts everything that other nodes send. `None`: the size is not limited.
+    /// The maximum estimated size of a data type (CRDT), or `None` for no limit. The node rejects operations that would grow a value beyond it, but accepts everything that other nodes send.
     pub data_type_bytes_max: Option<u64>,
-    /// The minimum size of a key's values, in bytes, for which this node accepts a digest as the reply of a home to a get.
-    /// `None`: this node neither requests nor sends digests, like earlier releases.
+    /// The minimum size of a key's values at which a home may answer this node's gets with a digest instead. With `None`, this node neither requests nor sends digests, like older releases.
     pub digest_reply_bytes_min: Option<u64>,
     /// The interval at which this node compares one partition with another home of that partition.
     pub anti_entropy_interval: Duration,
-    /// In each interval, this node sends the digest of the cluster's state to one random peer.
+    /// The interval at which this node sends the digest of the cluster state to one random peer.
     pub gossip_interval: Duration,
-    /// The maximum time that a restarted node waits for its peers before it takes part in the cluster. It does not
-    /// apply to a new disk.
+    /// The maximum time that a restarted node waits for its peers before it starts serving. Does not apply to a new disk.
     pub start_wait: Duration,
     /// The interval at which this node looks for records that belong to other nodes.
     pub handoff_interval: Duration,
-    /// The maximum number of records in flight to their homes.
+    /// The maximum number of records in flight during ownership handoff.
     pub handoff_batch_max: u32,
-    /// The delay before a node asks all members whether a tombstone can be reaped, and again before it asks them to confirm
-    /// that. Safety does not depend on it, but members do not agree while a request for the key runs. `None`: tombstones
-    /// are kept for ever.
+    /// The delay before a node asks all members whether a tombstone can be reaped, and again before it asks them to confirm. Safety does not depend on it, but members do not agree while a request for the key is in flight. With `None`, tombstones are kept forever.
     pub reap_after: Option<Duration>,
-    /// The interval at which this node looks for expired values, and frees their space. `None`: they stay on the disk, but reads
-    /// still do not return them.
+    /// The interval at which this node looks for expired values and frees their space. With `None`, they stay on disk, but reads still do not return them.
     pub expiry_interval: Option<Duration>,
-    /// The target for the 99th percentile of the time that foreground requests wait for a replica. The node throttles
-    /// background work when the percentile exceeds the target. It must be longer than a network round trip. `None`:
-    /// background work is never throttled.
+    /// The target for the 99th percentile of the time that foreground requests wait for a replica. The node throttles background work while the percentile exceeds it. Must be longer than a network round trip. With `None`, background work is never throttled.
     pub background_latency_target: Option<Duration>,
     /// The trailing window over which that percentile is calculated. The node adjusts the rate sixty times per window.
     pub background_window: Duration,
-    /// The background work that is always allowed, in records per second. It ensures that hints are delivered even when
-    /// the cluster is overloaded.
+    /// The rate below which background work is never throttled, in records per second. It ensures that hints are delivered even when the cluster is overloaded.
     pub background_rate_min: u32,
     /// The rate of background work when it is not throttled, in records per second.
     pub background_rate_max: u32,
-    /// While the node serves requests, background work pauses after each step for this many times as long as the step took,
-    /// but at most for 50 ms. There are no pauses without a latency target.
+    /// While the node is serving requests, background work pauses after each step for this multiple of the step's duration, up to 50 ms. There are no pauses without a latency target.
     pub background_pause_factor: u32,
-    /// The maximum number of entries in a version's past. The past is pruned when the version is written. Each restart of
-    /// a home can add an entry. If a home was down for longer than the past reaches back, its copy can bring deleted
-    /// values back. The paper suggests 10, but its entries are not bound to the starts of nodes.
+    /// The maximum number of entries in a version's causal history (its version vector), which is pruned when the version is written. Each restart of a home can add an entry. If a home was down for longer than the history reaches back, its copy can resurrect deleted values. The Dynamo paper suggests 10, but there a restart does not add entries.
     pub past_entries_max: u32,
     /// The maximum number of client requests that this node coordinates or forwards at a time.
     pub requests_max: u32,
     /// The maximum number of storage requests in flight.
     pub storage_inflight_max: u32,
-    /// The maximum number of finished requests that this node remembers. It does not execute a remembered request again
-    /// when the client repeats it. It forgets a request after a minute, unless that is among the last 4,096.
+    /// The maximum number of completed requests that this node remembers, so that it does not execute a retry again. A request is forgotten after a minute, unless it is among the last 4,096.
     pub request_memory_max: u32,
-    /// A real node uses all mechanisms. The simulator switches some of them off.
+    /// The repair mechanisms to use. Real nodes use all of them, and the simulator switches some off.
     pub healing: RepairMechanisms,
-    /// A planted bug. Only the simulator sets this.
+    /// A bug to inject deliberately, to test that it is detected. Only the simulator sets this.
     pub flaw: Option<Flaw>,
 }
 
 impl Config {
-    /// Returns the default settings for `node`. They are Riak's defaults where Riak has them: N = 3, majority quorums,
-    /// and siblings are kept.
+    /// Returns the default settings for `node`. Where Riak has a default, it is the same: N = 3, majority quorums, and siblings are kept.
     pub fn new(node: NodeId, ring: Ring) -> Self {
         Self {
             node,
@@ -170,8 +151,7 @@ impl Config {
         }
     }
 
-    /// Returns the effective properties of a bucket that sets none. They are Riak's defaults, except that DW is 0:
-    /// every acknowledgement here means a durable copy, so W is sufficient.
+    /// Returns the effective properties of a bucket that sets none. These are Riak's defaults, except that DW is 0: replicas acknowledge only durable writes, so W is sufficient.
     pub fn effective_props(&self) -> EffectiveProps {
         EffectiveProps {
             n: self.n,
@@ -191,12 +171,12 @@ impl Config {
         }
     }
 
-    /// Returns the first problem that it finds in N, the default quorums, the intervals and the limits.
+    /// Validates N, the default quorums, the intervals and the limits, and returns the first problem found.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let nodes = self.founders.len();
-        // A new node does not have to list all members.
-        let founds = self.founders.contains(&self.node);
-        if self.n == 0 || (founds && usize::from(self.n) > nodes) {
+        // A joining node does not have to list all members.
+        let is_founder = self.founders.contains(&self.node);
+        if self.n == 0 || (is_founder && usize::from(self.n) > nodes) {
             return Err(ConfigError::Replicas { n: self.n, nodes });
         }
         for (name, quorum) in [("r", self.r), ("w", self.w)] {
@@ -240,13 +220,11 @@ impl Config {
 /// because each one hides the failures of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RepairMechanisms {
-    /// Homes compare their partitions. If this is off, a node still fetches the data of a lost disk, and the data that
-    /// it misses as a new home.
+    /// Whether homes compare their partitions. Even if not, a node still fetches the data of a lost disk, and the data that it lacks as a new home.
     pub anti_entropy: bool,
-    /// After a get, the coordinator sends each outdated home the data that it misses.
+    /// Whether the coordinator of a get sends each stale home the data that it lacks.
     pub read_repair: bool,
-    /// A node stores a hint for each home that has not accepted a write. If this is off, a coordinator that is not a
-    /// home still stores a hint with its own copy.
+    /// Whether a node stores a hint for each home that has not accepted a write. Even if not, a coordinator that is not a home stores a hint with its own copy.
     pub hints: bool,
 }
 
@@ -256,31 +234,50 @@ impl Default for RepairMechanisms {
     }
 }
 
-/// The first problem that [`Config::validate`] has found.
-#[allow(missing_docs, reason = "the fields have the names of the settings")]
+/// An invalid setting, as reported by [`Config::validate`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigError {
-    /// N must be within 1..=nodes.
-    Replicas { n: u8, nodes: usize },
-    /// A default quorum must be within 1..=N.
-    Quorum { name: &'static str, quorum: Quorum, n: u8 },
+    /// N must be in `1..=nodes`.
+    Replicas {
+        /// The configured N.
+        n: u8,
+        /// The number of founding members.
+        nodes: usize,
+    },
+    /// A default quorum must be in `1..=n`.
+    Quorum {
+        /// The name of the setting.
+        name: &'static str,
+        /// Its value.
+        quorum: Quorum,
+        /// The configured N.
+        n: u8,
+    },
     /// `background_rate_min` must not exceed `background_rate_max`.
-    BackgroundRates { min: u32, max: u32 },
-    /// The setting `name` must be positive. `swim_interval` must be at least 10 ms.
-    Zero { name: &'static str },
+    BackgroundRates {
+        /// The value of `background_rate_min`.
+        min: u32,
+        /// The value of `background_rate_max`.
+        max: u32,
+    },
+    /// A setting must be positive, and `swim_interval` at least 10 ms.
+    Zero {
+        /// The name of the setting.
+        name: &'static str,
+    },
 }
 
 impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Replicas { n, nodes } => {
-                write!(f, "n = {n}: allowed are 1..={nodes} (the number of nodes)")
+                write!(f, "n = {n}: must be in 1..={nodes} (the number of nodes)")
             }
             Self::Quorum { name, quorum, n } => {
-                write!(f, "{name} = {quorum:?}: allowed are 1..={n} (n), one, quorum, all")
+                write!(f, "{name} = {quorum:?}: must be in 1..={n} (n), or one, quorum or all")
             }
             Self::BackgroundRates { min, max } => {
-                write!(f, "background_rate_min = {min}: allowed are 1..={max} (background_rate_max)")
+                write!(f, "background_rate_min = {min}: must be in 1..={max} (background_rate_max)")
             }
             Self::Zero { name } => write!(f, "{name} must be positive"),
         }
@@ -289,27 +286,25 @@ impl fmt::Display for ConfigError {
 
 impl core::error::Error for ConfigError {}
 
-/// The driver's information about this start of the store.
+/// What the driver reports about the store when a node starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Boot {
-    /// The id of the data directory. A wiped or replaced disk has another one.
+    /// The ID of the data directory. A wiped or replaced disk gets a new one.
     pub store: StoreId,
-    /// The number of times that the store has been opened. The driver increments and syncs it before it creates the
-    /// node.
+    /// The boot count: how many times the store has been opened. The driver increments and syncs it before creating the node.
     pub number: u64,
-    /// The oldest boot since which every stop was clean. After an unclean stop, this is `number` itself.
+    /// The earliest boot since which every shutdown was clean. After an unclean shutdown, this equals `number`.
     pub continuous_since: u64,
-    /// The hints in the store at this start, as counted by the store.
+    /// The totals of the hints in the store, per home.
     pub owed: Vec<(NodeId, HintTotal)>,
-    /// The cluster state that was saved last. `None`: the disk is new.
+    /// The last saved cluster state, or `None` if the disk is new.
     pub cluster: Option<Arc<Cluster>>,
-    /// The seed of all random numbers in this boot.
+    /// The seed for all random numbers in this run.
     pub seed: [u8; 32],
 }
 
 impl Boot {
-    /// Returns a random number that identifies this boot. A boot on a copy of the store may have the same `number`, but
-    /// not the same life.
+    /// Returns the boot ID, a random number that identifies this run. A run on a copy of the store may have the same `number`, but has a different boot ID.
     pub fn life(&self) -> u64 {
         first_mint(self.seed)
     }

@@ -1,19 +1,10 @@
-//! Data types are values whose concurrent versions merge automatically, so that clients never have to reconcile siblings.
+//! Data types: values whose concurrent versions merge automatically, so that clients never have to reconcile siblings.
 //!
-//! A [`DataType`] is a state-based CRDT, as described by Almeida, Shoker and Baquero ("Delta state replicated data
-//! types", 2018, section 7), and as implemented in Riak's `riak_dt`. Every element carries the [`Dot`] under which it
-//! was written. The value also has a [`clock`](DataType::clock), which contains all dots that the value knows. If the
-//! clock contains a dot but no element carries it, the element was removed. So a merge can distinguish a copy that
-//! does *not yet* have an element from a copy that has *already removed* it. No decision depends on the time.
+//! A [`DataType`] is a state-based CRDT, as described by Almeida, Shoker and Baquero ("Delta state replicated data types", 2018, section 7) and implemented in Riak's `riak_dt`. Every element carries the [`Dot`] under which it was written, and the value has a [`clock`](DataType::clock) of all dots that it has seen. If the clock contains a dot that no element carries, that element was removed. A merge can thus distinguish a replica that does *not yet* have an element from one that has *already removed* it. No decision depends on time.
 //!
-//! The dots are those of the versions. A change is coordinated like any other write (see
-//! [`Record`](crate::replica::Record)): the coordinator's store merges the data types of all siblings, applies the
-//! change with the dot of the new version, and replaces the siblings with the result. The new state is then
-//! replicated, handed off, repaired and compared like any other state. Concurrent changes on different nodes create
-//! siblings, and [`MergedValue`] merges them when a client next reads or changes the key.
+//! The dots are those of the versions. An operation is coordinated like any other write (see [`Record`](crate::replica::Record)): the coordinator's store merges the data types of all siblings, applies the operation under the new version's dot, and replaces the siblings with the result. The new state is then replicated, handed off, repaired and compared like any other. Concurrent operations on different nodes create siblings, which [`MergedValue`] merges when a client next reads or modifies the key.
 //!
-//! The clock is never pruned, unlike the past of a version. If the clock lost a dot, a removed element would look
-//! like a new one.
+//! Unlike a version's causal history, the clock is never pruned. If it lost a dot, a removed element would look like a new one.
 
 pub(crate) mod counter;
 mod deferred;
@@ -64,7 +55,7 @@ pub use op::{FieldOp, FlagOp, Kind, MapOp, Mutation, Op, Refusal, SetOp};
 pub use register::{Flag, Register};
 pub use set::Set;
 
-/// The outermost map counts as one level.
+/// The maximum nesting depth of maps. The outermost map counts as one level.
 pub const DEPTH_MAX: usize = 16;
 
 /// The maximum number of [deferred removes](DeferredRemovals) in one value.
@@ -83,11 +74,11 @@ pub enum State {
     Set(Set),
     Map(Map),
     Hll(Hll),
-    /// A set that only grows.
+    /// A grow-only set.
     GSet(BTreeSet<Bytes>),
 }
 
-/// A change, with all that it needs to be applied.
+/// A mutation, with everything needed to apply it.
 #[derive(Clone, Copy)]
 pub(crate) struct Edit<'a> {
     pub mutation: &'a Mutation,
@@ -100,11 +91,11 @@ pub(crate) struct Edit<'a> {
 
 struct OpRun<'a> {
     edit: &'a Edit<'a>,
-    /// The context of the client, if it has sent one.
+    /// The client's context, if it sent one.
     seen: Option<&'a VersionVector>,
-    /// The fields that lead from the outermost map to the value that is being changed.
+    /// The path of fields from the outermost map to the value being modified.
     path: Vec<Field>,
-    /// The removes of this operation. They must be deferred if this copy lacks dots of the context.
+    /// The removes in this operation. They must be deferred if this replica lacks dots of the context.
     deferred: Vec<Removal>,
 }
 
@@ -120,17 +111,17 @@ impl DataType {
         Self { clock: VersionVector::EMPTY, state: Form::Small(state), deferred: DeferredRemovals::default() }
     }
 
-    /// Creates a value that came from a peer or a disk.
+    /// Reassembles a value decoded from a peer or from disk.
     pub fn from_parts(clock: VersionVector, state: State, deferred: DeferredRemovals) -> Self {
         Self { clock, state: Form::of(state), deferred }
     }
 
-    /// Returns all dots that this value knows, including those of removed elements.
+    /// Returns all dots that this value has seen, including those of removed elements.
     pub fn clock(&self) -> &VersionVector {
         &self.clock
     }
 
-    /// A [large](Self::is_large) value builds its state at the first call, and then needs twice the memory.
+    /// Returns the state. A [large](Self::is_large) value materializes and caches it on the first call, which doubles its memory use.
     pub fn state(&self) -> &State {
         match &self.state {
             Form::Small(state) => state,
@@ -138,29 +129,28 @@ impl DataType {
         }
     }
 
-    /// Unlike [`state`](Self::state), this adds nothing to the memory of a large value.
+    /// Like [`state`](Self::state), but does not cache the state of a large value.
     pub fn to_state(&self) -> Cow<'_, State> {
         self.state.to_state()
     }
 
-    /// Returns the elements of a set in order, with their dots. It copies nothing. Other kinds have no elements.
+    /// Iterates over the elements of a set in order, with their dots, without copying. Empty for other kinds.
     pub fn elements(&self) -> impl Iterator<Item = (&[u8], &[Dot])> {
         let elements: Box<dyn Iterator<Item = _>> = match &self.state {
             Form::Large(large) => Box::new(large.elements()),
-            Form::Small(State::Set(set)) => Box::new(set.0.iter().map(|(it, dots)| (&it[..], dots.dots()))),
-            Form::Small(State::GSet(set)) => Box::new(set.iter().map(|it| (&it[..], &[][..]))),
+            Form::Small(State::Set(set)) => Box::new(set.0.iter().map(|(element, dots)| (&element[..], dots.dots()))),
+            Form::Small(State::GSet(set)) => Box::new(set.iter().map(|element| (&element[..], &[][..]))),
             Form::Small(_) => Box::new(core::iter::empty()),
         };
         elements
     }
 
-    /// Checks whether this is a set or a map beyond [`SMALL_BYTES_MAX`]. The copies of such a value share the content that they have
-    /// in common, so its changes, merges and comparisons cost only what differs.
+    /// Returns whether this is a set or map larger than [`SMALL_BYTES_MAX`]. Copies of such a value share their common content, so the cost of changes, merges and comparisons is proportional to what differs.
     pub fn is_large(&self) -> bool {
         matches!(self.state, Form::Large(_))
     }
 
-    /// Returns the removes that wait for missing dots.
+    /// Returns the removes that are waiting for missing dots.
     pub fn deferred(&self) -> &DeferredRemovals {
         &self.deferred
     }
@@ -169,8 +159,7 @@ impl DataType {
         self.state.kind()
     }
 
-    /// Merges two values of the same kind. The operation is commutative, associative and idempotent. If the kinds
-    /// differ, the function returns this value without a change.
+    /// Merges two values of the same kind. The operation is commutative, associative and idempotent. If the kinds differ, returns this value unchanged.
     #[must_use]
     pub fn merge(&self, other: &Self) -> Self {
         if self.kind() != other.kind() {
@@ -185,15 +174,14 @@ impl DataType {
         merged
     }
 
-    /// Removes everything that was written by versions in `seen`, like a delete by a client that knew exactly these. Values
-    /// that only grow keep their content.
+    /// Removes everything written by the versions in `seen`, like a delete with that context. Grow-only values keep their content.
     pub(crate) fn delete(&mut self, seen: &VersionVector) {
         let seen = &seen.with_generations_of(&self.clock);
         self.state.change(|selection| selection.add_written_by(seen), |state| state.remove_dots(seen));
     }
 
-    /// Applies the deletes beside this value, and ends the removes that have waited for its siblings.
-    fn meet_siblings(&mut self, arrivals: &Arrivals<'_>) {
+    /// Applies the deletes among this value's siblings, and drops the deferred removes that were waiting for those siblings.
+    fn apply_siblings(&mut self, arrivals: &Arrivals<'_>) {
         self.delete(arrivals.deleted);
         self.deferred.remove_arrived(&self.clock, arrivals);
     }
@@ -220,7 +208,7 @@ impl DataType {
         {
             let before = self.deferred.len();
             run.deferred.into_iter().for_each(|removal| self.deferred.add(&awaited, removal));
-            // A merge can exceed the limit. This is no reason to refuse an operation that defers no further remove.
+            // A merge can exceed the limit, which is no reason to reject an operation that defers no additional remove.
             if self.deferred.len() > before.max(max) {
                 return Err(Refusal::TooManyDeferred { max });
             }
@@ -229,7 +217,7 @@ impl DataType {
         Ok(())
     }
 
-    /// Applies the deferred removes to elements that have arrived since, and deletes the completed ones.
+    /// Applies the deferred removes to newly arrived elements, and drops those that are complete.
     fn apply_deferred(&mut self) {
         if self.deferred.is_empty() {
             return;
@@ -254,7 +242,7 @@ impl DataType {
         }
     }
 
-    /// Returns a copy in which `convert` has replaced every element and every assigned value, but no field name.
+    /// Returns a copy with `convert` applied to every element and register value, but not to field names.
     #[must_use]
     pub fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
         let state = match &*self.to_state() {
@@ -368,7 +356,7 @@ impl OpRun<'_> {
             }
             (FieldValue::Register(register), FieldOp::Register(value)) => {
                 register.assign(self.edit.dot, value.clone());
-                // The client may have read values that have not arrived here. They must not win when they do.
+                // The client may have read values that have not arrived here yet. They must not win when they do.
                 self.defer(RemovalTarget::Field);
             }
             (FieldValue::Map(map), FieldOp::Map(op)) => self.change_map(map, op)?,

@@ -1,4 +1,4 @@
-//! Keeps all timers of a node, ordered by time. The driver sees only the earliest one.
+//! All timers of a node, ordered by time. The driver sees only the earliest one.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -22,24 +22,24 @@ pub(crate) enum Timer {
     Probe,
     Swim(SwimTimer),
     Rebuild,
-    /// The time limit of a whole listing.
+    /// The overall time limit of a listing.
     Listing(CallId),
     /// The timeout of one page that a listing has requested from a node.
     ListingPage(OpId),
-    /// The time that a node has to send its state to a get, before another node is asked.
+    /// The deadline for a node to send its state to a get, before another node is asked.
     GetState(OpId),
     /// The time limit of a put that another node has offered under this ticket.
     Offer(OpId),
-    /// The read policy lets a get ask further homes.
+    /// The read policy allows a get to ask additional homes.
     Hedge(OpId),
     /// The sweeper looks for expired values.
     Expiry,
-    /// The client requests that wait for readings of clocks may be served.
+    /// Client requests that are waiting for clock readings may be served.
     Clocks,
 }
 
 impl Timer {
-    /// Numbers the timers that a check of invariants looks for without knowing their time. All others get 0.
+    /// Returns a non-zero index for the timers that invariant checks look up without knowing their time, and 0 for all others.
     #[inline]
     fn routine(self) -> usize {
         match self {
@@ -55,24 +55,24 @@ impl Timer {
 
 const FEW_MAX: usize = 16;
 
-/// Each timer is in one of the two collections. A node that is not busy has few timers, and a list orders these faster.
+/// Each timer is in one of two collections. A lightly loaded node has few timers, for which a sorted `Vec` is faster than a tree.
 #[derive(Debug, Default)]
 pub(crate) struct Deadlines {
-    /// The last timer is the earliest.
+    /// Sorted with the earliest timer last.
     few: Vec<(Instant, Timer)>,
-    /// The list has this many timers of each [routine](Timer::routine).
+    /// The number of timers in `few` for each [routine](Timer::routine).
     routines: [u8; 6],
     others: BTreeSet<(Instant, Timer)>,
 }
 
 impl Deadlines {
     pub fn arm(&mut self, at: Instant, timer: Timer) {
-        let place = self.few.iter().rposition(|other| other.0 > at || (other.0 == at && other.1 >= timer));
-        if place.is_some_and(|place| self.few[place].0 == at && self.few[place].1 == timer) {
+        let index = self.few.iter().rposition(|other| other.0 > at || (other.0 == at && other.1 >= timer));
+        if index.is_some_and(|index| self.few[index].0 == at && self.few[index].1 == timer) {
             return;
         }
         if self.few.len() < FEW_MAX && self.others.is_empty() {
-            self.few.insert(place.map_or(0, |place| place + 1), (at, timer));
+            self.few.insert(index.map_or(0, |index| index + 1), (at, timer));
             self.routines[timer.routine()] += 1;
         } else {
             self.others.insert((at, timer));
@@ -81,7 +81,7 @@ impl Deadlines {
 
     pub fn disarm(&mut self, at: Instant, timer: Timer) {
         match self.few.iter().rposition(|(time, other)| *time == at && *other == timer) {
-            Some(place) => self.routines[self.few.remove(place).1.routine()] -= 1,
+            Some(index) => self.routines[self.few.remove(index).1.routine()] -= 1,
             None => _ = self.others.remove(&(at, timer)),
         }
     }
@@ -110,7 +110,7 @@ impl Deadlines {
             || (!self.others.is_empty() && self.others.contains(&(at, *timer)))
     }
 
-    /// Knows only the [routine](Timer::routine) timers of the list, so the result is always true on a busy node.
+    /// Returns whether a [routine](Timer::routine) timer may be armed. Only `few` is indexed, so this is always `true` on a busy node.
     #[inline]
     pub fn may_contain(&self, timer: Timer) -> bool {
         debug_assert_ne!(timer.routine(), 0, "{timer:?} is not counted");

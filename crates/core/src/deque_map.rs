@@ -1,8 +1,8 @@
-//! Provides an ordered map whose keys come and go near its ends, as the ids of operations in progress do.
+//! An ordered map for keys that are inserted and removed near its ends, like the IDs of in-flight operations.
 
 use alloc::collections::VecDeque;
 
-/// A change takes time in proportion to its distance from the nearer end, so large values belong in a box.
+/// Insertion and removal take time proportional to the distance from the nearer end, so large values should be boxed.
 #[derive(Debug)]
 pub(crate) struct DequeMap<K, V>(VecDeque<(K, V)>);
 
@@ -22,19 +22,19 @@ impl<K: Ord, V> DequeMap<K, V> {
     }
 
     pub fn get(&self, key: &K) -> Option<&V> {
-        self.position(key).ok().map(|at| &self.0[at].1)
+        self.position(key).ok().map(|index| &self.0[index].1)
     }
 
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.position(key).ok().map(|at| &mut self.0[at].1)
+        self.position(key).ok().map(|index| &mut self.0[index].1)
     }
 
     #[inline]
     pub fn insert(&mut self, key: K, value: V) {
         match self.position(&key) {
-            Ok(at) => self.0[at].1 = value,
-            Err(at) if at == self.len() => self.0.push_back((key, value)),
-            Err(at) => self.0.insert(at, (key, value)),
+            Ok(index) => self.0[index].1 = value,
+            Err(index) if index == self.len() => self.0.push_back((key, value)),
+            Err(index) => self.0.insert(index, (key, value)),
         }
     }
 
@@ -42,7 +42,7 @@ impl<K: Ord, V> DequeMap<K, V> {
     pub fn remove(&mut self, key: &K) -> Option<V> {
         let entry = match self.position(key).ok()? {
             0 => self.0.pop_front(),
-            at => self.0.remove(at),
+            index => self.0.remove(index),
         };
         entry.map(|(_, value)| value)
     }

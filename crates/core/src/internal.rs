@@ -1,4 +1,4 @@
-//! The items that only Cartwheel's other crates need. They can change in any release.
+//! Items that only Cartwheel's other crates need. They can change in any release.
 //!
 //! Most are types that must be able to grow. The public type of the same name is a frozen copy in `compat`.
 

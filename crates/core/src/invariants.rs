@@ -1,8 +1,6 @@
-//! Provides what the state machines need to check their invariants.
+//! Helpers for checking the invariants of the state machines.
 //!
-//! The simulator checks a node after every input, so a check allocates nothing, and its work does not grow with the load or
-//! the cluster. It looks at the two [`ends`] of a table, and searches or adds up only small tables. An operation that is stuck
-//! or leaked becomes the oldest of its table, and is found then.
+//! The simulator checks a node after every input, so a check must not allocate, and its cost must not grow with the load or the cluster size. It looks at the two [`ends`] of a table, and scans only small tables. A stuck or leaked operation eventually becomes the oldest in its table, and is detected then.
 
 use crate::cx::Env;
 use crate::deadlines::Timer;
@@ -12,13 +10,13 @@ use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::time::Instant;
 
-/// A check that needs all entries of a table is skipped while the table has more than these.
+/// A check that needs all entries of a table is skipped while the table is larger than this.
 pub(crate) const SCAN_ENTRIES_MAX: usize = 8;
 
 /// The shared state of a node between two inputs.
 pub(crate) struct Inspection<'a> {
     pub env: &'a Env,
-    /// These timers have expired, but their state machines get them only when the node is ready.
+    /// Timers that have fired, but are delivered to their state machines only once the node is ready.
     pub postponed: &'a [Timer],
 }
 
@@ -32,13 +30,13 @@ impl Inspection<'_> {
         at.into().is_some_and(|at| self.env.deadlines.contains(at, &timer) || self.postponed.contains(&timer))
     }
 
-    /// The result is also true if there are too many timers to search.
+    /// Also returns `true` if there are too many timers to search.
     #[inline]
     pub fn may_have_timer(&self, timer: Timer) -> bool {
         self.env.deadlines.may_contain(timer) || self.postponed.contains(&timer)
     }
 
-    /// The result is also true if there are too many storage requests to search.
+    /// Also returns `true` if there are too many storage requests to search.
     pub fn may_await_store(&self, is_wanted: impl Fn(&Waiter) -> bool) -> bool {
         let pending = &self.env.pending_storage;
         pending.in_flight() > SCAN_ENTRIES_MAX || pending.waiters().any(is_wanted)
@@ -61,5 +59,5 @@ pub(crate) fn ends<T>(
 /// Compares only the first [`SCAN_ENTRIES_MAX`] items, because the work is quadratic.
 pub(crate) fn are_distinct<T, K: PartialEq>(items: &[T], key: impl Fn(&T) -> K) -> bool {
     (1..items.len().min(SCAN_ENTRIES_MAX))
-        .all(|at| items[..at].iter().all(|earlier| key(earlier) != key(&items[at])))
+        .all(|index| items[..index].iter().all(|earlier| key(earlier) != key(&items[index])))
 }

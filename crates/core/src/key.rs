@@ -1,4 +1,4 @@
-//! Defines the full key of a value: bucket type, bucket and key, with the position on the ring.
+//! The full key of a value: bucket type, bucket and key, with its position on the ring.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -9,22 +9,22 @@ use core::hash::{Hash, Hasher};
 
 use crate::ring::Token;
 
-/// A bucket type, bucket and key, with the [`Token`] that they hash to. A key is cheap to clone. Keys are ordered by
-/// token first, so that each partition is one range of an ordered store.
+/// A bucket type, bucket and key, with the [`Token`] that they hash to.
+///
+/// Keys are cheap to clone. They are ordered by token first, so that each partition is a contiguous range of an ordered store.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Key {
-    /// The token is stored outside `parts`, so that most comparisons do not have to follow the pointer.
+    /// Stored outside `parts`, so that most comparisons do not have to follow the pointer.
     token: Token,
     parts: Arc<Parts>,
 }
 
-/// The number of bytes in the length of a name.
+/// The size of a name's length prefix.
 const LENGTH_BYTES: usize = size_of::<u64>();
 
 #[derive(PartialEq, Eq)]
 struct Parts {
-    /// The bucket type, the bucket and the key, each after its length in little-endian order. These are the
-    /// [canonical bytes](crate::canonical) of the three names, so one write hashes them.
+    /// The bucket type, bucket and key, each prefixed with its little-endian length. These are the [canonical bytes](crate::canonical) of the three names, so a single write hashes them.
     bytes: Box<[u8]>,
     bucket_type_end: usize,
     bucket_end: usize,
@@ -51,43 +51,47 @@ impl Hash for Parts {
 }
 
 impl Key {
-    /// The bucket type of a bucket for which the client names no type.
+    /// The bucket type that applies if the client specifies none.
     pub const DEFAULT_TYPE: &'static [u8] = b"default";
 
+    /// Creates a key in a bucket of the [default type](Self::DEFAULT_TYPE).
     pub fn new(bucket: &[u8], key: &[u8]) -> Self {
         Self::typed(Self::DEFAULT_TYPE, bucket, key)
     }
 
+    /// Creates a key in a bucket of the given type.
     pub fn typed(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Self {
         Self { token: Token::of(bucket_type, bucket, key), parts: Parts::new(bucket_type, bucket, key) }
     }
 
-    /// Returns the lower bound for all keys with `token`. All its names are empty, so it sorts before them. It is not the
-    /// key of any client.
+    /// Returns a lower bound for all keys with `token`. Its names are all empty, so it sorts before them, and no client can use it.
     pub fn before(token: Token) -> Self {
         Self { token, parts: Parts::new(b"", b"", b"") }
     }
 
-    /// Returns a hash that is long enough to stand for the key.
+    /// Returns a hash that is wide enough to identify the key.
     pub(crate) fn digest(&self) -> u128 {
         xxhash_rust::xxh3::xxh3_128(&self.parts.bytes)
     }
 
+    /// Returns the key's position on the ring.
     pub fn token(&self) -> Token {
         self.token
     }
 
-    /// Returns `default` if the client named no type.
+    /// Returns the name of the bucket type, which is `default` if the client specified none.
     #[inline]
     pub fn bucket_type(&self) -> &[u8] {
         &self.parts.bytes[LENGTH_BYTES..self.parts.bucket_type_end]
     }
 
+    /// Returns the name of the bucket.
     #[inline]
     pub fn bucket(&self) -> &[u8] {
         &self.parts.bytes[self.parts.bucket_type_end + LENGTH_BYTES..self.parts.bucket_end]
     }
 
+    /// Returns the name of the key within its bucket.
     #[inline]
     pub fn key(&self) -> &[u8] {
         &self.parts.bytes[self.parts.bucket_end + LENGTH_BYTES..]
@@ -102,7 +106,7 @@ impl Key {
 impl Ord for Key {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        // Equal keys are usually copies that share their names.
+        // Equal keys are usually clones that share their names.
         let compare_parts = || {
             if Arc::ptr_eq(&self.parts, &other.parts) { Ordering::Equal } else { self.compare_names(other) }
         };

@@ -1,19 +1,18 @@
-//! Defines the numbers that bound what a key remembers. Real nodes always have the defaults. The simulator lowers them, so that
-//! short runs reach them.
+//! Limits on what a key remembers. Real nodes always use the defaults. The simulator lowers them, so that short runs reach them.
 
 use crate::datatype::{DEFERRED_MAX, REQUESTS_MAX};
 
-/// The bounds on what a record remembers beside its content.
+/// The limits on a record's bookkeeping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// The names of increments that a counter remembers for each node.
+    /// The number of request IDs that a counter remembers per node.
     pub names_max: usize,
-    /// The numbered retries that a key remembers, however much room its past has.
+    /// The maximum number of numbered retries that a key remembers, even if its causal history has room for more.
     pub retries_max: usize,
-    /// The removes of one value that wait for changes that their clients had seen.
+    /// The maximum number of deferred removes in one value.
     pub deferred_max: usize,
-    /// Counters keep names beyond `names_max`, as [`Update::KeepingNames`](crate::internal::Update::KeepingNames) asks.
+    /// Whether counters keep request IDs beyond `names_max`, as requested by [`Update::KeepingNames`](crate::internal::Update::KeepingNames).
     pub(crate) keeps_names: bool,
 }
 

@@ -1,21 +1,16 @@
-//! Listings are queries over many keys. They list the keys of a bucket, the buckets of a type, or the entries of an index.
+//! Listings: queries for the keys of a bucket, the buckets of a type, or the entries of an index.
 //!
-//! No single node has all the data. The coordinator ([`Input::Coverage`](crate::Input::Coverage)) therefore selects a
-//! *cover*: a few nodes that together are a home of every partition. Each node sends its entries page by page, in
-//! order, and the coordinator merges them into one sorted list without duplicates.
+//! No single node has all the data, so the coordinator ([`Input::Coverage`](crate::Input::Coverage)) selects a *cover*: a few nodes that between them include a home of every partition. Each node sends its entries in order, page by page, and the coordinator merges them into one sorted list without duplicates.
 //!
-//! **Guarantees.** They are the same as in Riak, and correspond to a read with R = 1: each key is read from one of
-//! its homes.
+//! **Guarantees.** As in Riak, they are those of a read with R = 1: each key is read from one of its homes.
 //!
-//! - The list contains what that home stores at the time of the query. It does not contain a write that this home has
-//!   missed, and that neither hint delivery nor anti-entropy has brought yet.
+//! - The list contains what that home stores at the time of the query. It omits a write that the home has missed, until hint delivery or anti-entropy repairs that.
 //! - A key that all its homes store, and that no client writes or deletes during the listing, is listed exactly once.
-//! - After a bucket got more homes, its old keys may exist only on their first homes for a while. They are listed unless
-//!   such a home is not available.
+//! - After a bucket's number of homes is increased, its old keys may exist only on their first homes for a while. They are listed unless such a home is unavailable.
 //! - Only versions that a get would return count.
 //! - A home that lost its disk is not asked about a partition that it has not recovered.
 //!
-//! Terms and keys are bytes, and are sorted as bytes. Only the client API knows what a term means.
+//! Terms and keys are bytes, and are sorted bytewise. Only the client API interprets terms.
 
 mod one_value;
 mod reference;
@@ -41,12 +36,12 @@ pub use reference::{Indexer, index_entries};
 /// The maximum number of entries in one page, and in one part of a listing.
 pub const ENTRIES_PER_PAGE_MAX: usize = 1_000;
 
-/// A page takes no further entry once its terms and keys have this size in bytes.
+/// A page is full once its terms and keys reach this size.
 pub const PAGE_BYTES_MAX: usize = 64 << 10;
 
 pub const LISTINGS_MAX: u32 = 128;
 
-/// The time limit of a listing for which the client sets none. It is the default of Riak.
+/// The time limit of a listing if the client sets none. Same as Riak's default.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The entries that a listing looks for. Deleted keys are never listed.
@@ -61,11 +56,11 @@ pub enum Query {
     Index { bucket: Bucket, field: Bytes, span: Span },
 }
 
-/// A range of terms or keys. It includes both ends.
+/// An inclusive range of terms or keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Span {
     pub from: Bytes,
-    /// `None`: the range has no end.
+    /// `None` if the range is unbounded.
     pub to: Option<Bytes>,
 }
 
@@ -87,7 +82,7 @@ impl Span {
 /// One result of a listing. Entries are sorted by term, then by key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// The index term. It is empty if the query is not for an index.
+    /// The index term, or empty if this is not an index query.
     pub term: Bytes,
     /// The key, or the name of the bucket.
     pub key: Bytes,
@@ -121,13 +116,13 @@ pub struct Scan {
     pub after: Option<Entry>,
     /// The maximum number of entries. A page never has more than [`ENTRIES_PER_PAGE_MAX`].
     pub limit: u32,
-    /// The node that asks its store sets this from the properties that it knows. It is not sent to other nodes.
+    /// Set by the scanning node from its own view of the properties, and not sent over the network.
     pub one_value: OneValueBuckets,
-    /// Values that have expired at this time do not count. The node that asks its store sets this too, from its own clock.
+    /// Values that have expired by this time are ignored. Also set by the scanning node, from its own clock.
     pub now: WallTime,
 }
 
-/// Leaves out `now`, so that traces have the same digests in all releases. A trace has the time of each input anyway.
+/// Omits `now`, so that traces have the same digests in all releases. A trace records the time of each input anyway.
 impl Hash for Scan {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { query, partitions, after, limit, one_value, now: _ } = self;
@@ -136,7 +131,7 @@ impl Hash for Scan {
 }
 
 impl Scan {
-    /// Returns a scan for which all versions of a key count.
+    /// Creates a scan that considers all versions of a key.
     pub fn new(query: Query, partitions: Arc<[Partition]>, after: Option<Entry>, limit: u32) -> Self {
         Self { query, partitions, after, limit, one_value: OneValueBuckets::NONE, now: WallTime(0) }
     }
@@ -149,10 +144,9 @@ impl Scan {
 /// One page of entries from a store, in order and without duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct EntryPage {
-    /// The number and size of the entries are limited. The page can be empty even if more entries follow, because the
-    /// store limits the time for one page.
+    /// Limited in number and size. May be empty even if more entries follow, because the store limits the time spent on one page.
     pub entries: Vec<Entry>,
-    /// The next page starts after this entry. `None`: this is the last page.
+    /// The entry after which the next page starts, or `None` if this is the last page.
     pub next: Option<Entry>,
 }
 
@@ -162,8 +156,7 @@ pub struct ListingRequest {
     pub op: ListingOp,
 }
 
-/// An operation on a listing. The client takes the listing part by part. The node looks for the next part only when
-/// the client asks for it.
+/// An operation on a listing. The client pulls the listing part by part, and the node fetches the next part only on request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ListingOp {
     Begin(Box<Listing>),
@@ -176,9 +169,9 @@ pub struct Listing {
     pub query: Query,
     /// The listing starts after this entry.
     pub after: Option<Entry>,
-    /// The maximum number of entries in all parts together. `None`: there is no limit.
+    /// The maximum number of entries across all parts, or `None` for no limit.
     pub limit: Option<u32>,
-    /// The time limit for the whole listing. `None`: [`TIMEOUT`] applies.
+    /// The time limit for the entire listing, or `None` for [`TIMEOUT`].
     pub timeout: Option<Duration>,
 }
 
@@ -193,20 +186,20 @@ pub struct ListingReply {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Part {
     pub entries: Vec<Entry>,
-    /// There are no more entries, or the limit is reached.
+    /// Whether the entries are exhausted or the limit has been reached.
     pub is_last: bool,
 }
 
-/// The reason why a listing ended early. The parts that were returned before are valid.
+/// Why a listing ended early. The parts returned so far are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ListingError {
-    /// No home of some partition answers. Riak calls this error `insufficient_vnodes_available`.
+    /// No home of this partition is responding. Riak calls this error `insufficient_vnodes_available`.
     Uncovered { partition: Partition },
-    /// [`Listing::timeout`] covers all parts together.
+    /// [`Listing::timeout`] has elapsed.
     Timeout,
     /// This node has too many listings or other requests, and did not start the listing.
     Overloaded { limit: u32 },
-    /// This node is not a member of the cluster (yet, or any more), and did not start the listing.
+    /// This node has not joined the cluster yet or has left it, and did not start the listing.
     NotAMember,
     /// The bucket type does not exist, so the listing did not start.
     NoType,
@@ -216,9 +209,9 @@ impl core::fmt::Display for ListingError {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
             Self::Uncovered { partition } => {
-                write!(f, "no home of partition {} answers; the listing is not complete", partition.0)
+                write!(f, "no home of partition {} is responding; the listing is incomplete", partition.0)
             }
-            Self::Timeout => write!(f, "the time was up; the listing is not complete"),
+            Self::Timeout => write!(f, "timed out; the listing is incomplete"),
             Self::Overloaded { limit } => {
                 write!(f, "too many requests at this node (limit {limit}); nothing was done")
             }
@@ -230,7 +223,7 @@ impl core::fmt::Display for ListingError {
 
 impl core::error::Error for ListingError {}
 
-/// The coordinator of a listing chooses `op`, and the reply repeats it. The keys in question have `n` homes.
+/// A request for one page, or its reply. The coordinator chooses `op`, and the reply echoes it. `n` is the number of homes of the keys being listed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ListingMessage {
     Ask { op: OpId, n: u8, scan: Box<Scan> },

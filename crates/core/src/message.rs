@@ -1,4 +1,4 @@
-//! Defines the messages between nodes. Each conversation has its own type.
+//! The messages that nodes exchange.
 
 pub(crate) mod envelope;
 
@@ -18,37 +18,29 @@ use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
-/// A message between a coordinator and a replica. The replica copies the coordinator's `op` to its reply.
+/// A message between a coordinator and a replica. The replica echoes the coordinator's `op` in its reply.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaMessage {
-    /// A request to the replica for its versions of a key.
+    /// Requests the replica's versions of a key.
     Read { op: OpId, key: Key },
-    /// The versions that the sender holds. If there are none, it does not have the key.
+    /// The versions that the sender holds, or none if it does not have the key.
     ReadReply { op: OpId, result: Result<Siblings, ReplicaError> },
-    /// The sender asks the receiver to store the complete state after a write durably. It is not just the write itself,
-    /// so messages that arrive in a different order cannot hide an earlier dot. If the receiver is a fallback, `owed`
-    /// is the home that it replaces, and the receiver also stores a hint for this home. The receiver refuses the write
-    /// if it may have agreed to reap the key under a higher [fence](crate::membership::Cluster::fence) than the sender had.
+    /// Asks the receiver to durably store the full state after a write. Sending the state rather than just the write ensures that reordered messages cannot hide an earlier dot. If the receiver is a fallback, `owed` is the home that it stands in for, and it also stores a hint for that home. The receiver rejects the write if it may have agreed to reap the key under a higher [fence](crate::membership::Cluster::fence) than the sender's.
     Write { op: OpId, key: Key, siblings: Siblings, owed: Option<NodeId>, fence: u64 },
-    /// The sender asks whether the receiver durably holds exactly this state. The receiver replies with `WriteReply` or `Held`.
+    /// Asks whether the receiver durably holds exactly this state. The reply is `WriteReply` or `Held`.
     Confirm { op: OpId, key: Key, digest: Digest },
     /// The reply to `Write` and `Confirm`. Success means that the sender durably holds the state.
     WriteReply { op: OpId, result: Result<(), ReplicaError> },
-    /// The successful reply to `Write` and `Confirm`. `mark` also says how much the sender's store holds. The receiver
-    /// remembers the mark and returns it in a [`Greeting`](MembershipMessage::Greeting), so that the sender notices
-    /// after a restart if its store has lost data. A node that does not know how much its store holds sends a
-    /// `WriteReply` instead.
+    /// The successful reply to `Write` and `Confirm`, with a `mark` of how much the sender's store holds. The receiver remembers the mark and returns it in a [`Greeting`](MembershipMessage::Greeting), so that after a restart the sender can detect that its store has lost data. A node that does not know how much its store holds sends `WriteReply` instead.
     Held { op: OpId, mark: StoreMark },
-    /// The sender asks for the versions of a key, as `Read` does. If the values take at least `digest_reply_bytes_min`
-    /// bytes, their digest is enough. Earlier releases read this message as a `Read`.
+    /// Like `Read`, but a digest is enough if the values take at least `digest_reply_bytes_min` bytes. Older releases decode this message as a `Read`.
     ReadDigest { op: OpId, key: Key, digest_reply_bytes_min: u64 },
-    /// A reply that contains only the digest of the versions that the sender holds. There is at least one. Only the
-    /// sender of a `ReadDigest` gets this.
+    /// The digest of the sender's versions, of which there is at least one. Sent only in reply to `ReadDigest`.
     DigestReply { op: OpId, digest: Digest },
 }
 
-/// Recordings and runs of the simulator are compared by hashes of messages. `ReadDigest` has the hash of `Read`, so the
-/// hashes of a run only change if a node replies with a digest. All other hashes are those that `derive` defines.
+/// Recordings and simulator runs are compared by the hashes of their messages. `ReadDigest` hashes like `Read`, so a run's hashes change only if a node replies with a digest. All other variants hash as `derive` would.
 impl Hash for ReplicaMessage {
     fn hash<H: Hasher>(&self, state: &mut H) {
         match self {
@@ -66,7 +58,7 @@ impl Hash for ReplicaMessage {
 }
 
 impl ReplicaMessage {
-    /// Returns the operation that this message acknowledges: the sender durably holds the state that it was sent.
+    /// Returns the operation that this message acknowledges as durable, if any.
     pub fn acknowledges(&self) -> Option<OpId> {
         match self {
             Self::Held { op, .. } | Self::WriteReply { op, result: Ok(()) } => Some(*op),
@@ -75,44 +67,41 @@ impl ReplicaMessage {
     }
 }
 
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReplicaError {
-    /// The replica has too many requests in flight, or has just started. The sender may try again later, or ask another
-    /// node.
+    /// The replica has too many requests in flight, or has just started. The sender may retry later, or ask another node.
     Overloaded,
-    /// The replica has not recovered the partition since it lost its disk. A missing key proves nothing.
+    /// The replica has not recovered the partition since losing its disk, so a missing key proves nothing.
     Recovering,
     Differs,
-    /// The write was sent with a lower fence than the replica's own, which is included here. The write may therefore be
-    /// older than data that was reaped. The sender may send it again if it is still needed.
+    /// The write was sent with a lower fence than the replica's, which is included here, so it may predate data that was reaped. The sender may resend it if it is still needed.
     Fenced(u64),
     Storage(StorageError),
 }
 
-/// A message between a node that received a put from a client and the coordinator that it has chosen. The coordinator
-/// copies the forwarder's `op` to its replies.
+/// A message between the node that received a client's put and the coordinator that it chose. The coordinator echoes the forwarder's `op` in its replies.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ForwardMessage {
-    /// The sender asks the receiver to coordinate a put at once. Only earlier releases send this.
+    /// Asks the receiver to coordinate a put immediately. Only older releases send this.
     Request {
         op: OpId,
-        /// The client's request keeps this ID, however often the put is forwarded.
+        /// The client's request ID, which stays the same however often the put is forwarded.
         request: RequestId,
         key: Key,
-        /// The versions that the client had seen. The context also carries the time of the write: the latest time in
-        /// the context is one microsecond before the write.
+        /// The versions that the client had seen. Also carries the write's timestamp: the latest time in the context is one microsecond before it.
         context: Context,
         value: WriteContent,
         needs: Needs,
         time_left: Duration,
         expiry: Expiry,
     },
-    /// The sender coordinates the put, and has no result yet.
+    /// The sender is coordinating the put, and has no result yet.
     Accepted { op: OpId },
     /// The put has succeeded or failed.
     Reply { op: OpId, result: Result<Answer, ClientError> },
-    /// The sender asks whether the receiver is ready to coordinate a put. The fields are those of `Request`, and earlier
-    /// releases take the message for one.
+    /// Asks whether the receiver is ready to coordinate a put. It has the same fields as `Request`, and older releases decode it as one.
     Offer {
         op: OpId,
         request: RequestId,
@@ -123,70 +112,60 @@ pub enum ForwardMessage {
         time_left: Duration,
         expiry: Expiry,
     },
-    /// The sender executes the offered put when it gets `ticket` back, and not before.
+    /// The sender will execute the offered put when it gets `ticket` back, and not before.
     Ready { op: OpId, ticket: OpId },
-    /// The sender does not take the offer.
+    /// The sender declines the offer.
     Declined { op: OpId, error: ClientError },
-    /// The receiver, and no other node, must execute the put. The sender repeats this until it has a result. The receiver then
-    /// replies with `Accepted`, `Reply` or `Ended`.
+    /// Tells the receiver, and no other node, to execute the put. The sender repeats this until it has a result. The reply is `Accepted`, `Reply` or `Ended`.
     Proceed { op: OpId, ticket: OpId, key: Key },
     /// The sender will never use this ticket.
     Withdraw { op: OpId, ticket: OpId },
-    /// The sender does not work on the put, and has no result for it. It may have executed the put, and then it may remember
-    /// the dot.
+    /// The sender is not working on the put, and has no result for it. It may have executed the put, in which case it may remember the dot.
     Ended { op: OpId, dot: Option<Dot> },
 }
 
-/// A message between two homes of a partition. The node that leads the exchange sets `op`, and the other copies it to
-/// its replies.
+/// A message between two homes of a partition. The leader of the exchange chooses `op`, and the peer echoes it in its replies.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AntiEntropyMessage {
-    /// The leader asks which of at most [`NODES_PER_STEP`](crate::anti_entropy::NODES_PER_STEP) nodes of the
-    /// partition's tree have other hashes on the receiver than on the leader.
+    /// Asks which of up to [`NODES_PER_STEP`](crate::anti_entropy::NODES_PER_STEP) nodes of the partition's tree have a different hash on the receiver.
     Compare { op: OpId, partition: Partition, nodes: Vec<(TreeNode, TreeHash)> },
-    /// The reply to `Compare`: those of its tree nodes that have another hash on the sender.
+    /// The reply to `Compare`: the tree nodes whose hashes differ.
     Differ { op: OpId, nodes: Vec<TreeNode> },
-    /// The leader lists all keys that it holds in at most [`LEAVES_PER_STEP`](crate::anti_entropy::LEAVES_PER_STEP)
-    /// leaves of the tree, each with the digest of its state, and asks which of them differ on the receiver.
+    /// Lists all of the leader's keys in up to [`LEAVES_PER_STEP`](crate::anti_entropy::LEAVES_PER_STEP) leaves, each with the digest of its state, and asks which of them differ on the receiver.
     Keys { op: OpId, partition: Partition, leaves: Vec<Leaf>, keys: Vec<(Key, Digest)> },
     /// The reply to `Keys`: the keys whose states differ, or which only one of the two homes holds.
     KeysDiffer { op: OpId, keys: Vec<Key> },
 }
 
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MembershipMessage {
-    /// The digest of the sender's cluster state. A receiver with another digest replies with its state.
-    /// `ready` is true if the sender takes part in the cluster.
+    /// The digest of the sender's cluster state. A receiver with a different digest replies with its state. `ready` is whether the sender is serving.
     Digest { digest: ClusterDigest, ready: bool },
-    /// A receiver in the same cluster merges `cluster` into its own state. `ready` means the same as in `Digest`.
+    /// The sender's cluster state, which a receiver in the same cluster merges into its own. `ready` is as in `Digest`.
     State { cluster: Arc<Cluster>, ready: bool },
-    /// A message with the same fields as `Digest`, and three more. `whole` is true if the sender also holds all the
-    /// data that it should. `mine` is the mark of its store, and `yours` is the highest mark that it remembers of the
-    /// receiver's store.
+    /// A `Digest` with three additional fields. `whole` is whether the sender is also caught up, holding all the data that it should. `mine` is the mark of its store, and `yours` is the highest mark that it remembers for the receiver's store.
     Greeting { digest: ClusterDigest, ready: bool, whole: bool, mine: StoreMark, yours: Option<StoreMark> },
-    /// A peer has rejected the connection of this node, because the peer accepts another boot of this node
-    /// ([`PeerAdmission`](crate::membership::PeerAdmission)). The node's own driver creates this message on behalf of
-    /// the peer.
+    /// A peer has rejected this node's connection, because it has admitted another run of this node ([`PeerAdmission`](crate::membership::PeerAdmission)). The node's own driver creates this message on the peer's behalf.
     Occupied(BootConflict),
 }
 
-/// A message between the first home of a deleted key and any other member. The first home sets `op`, and the others
-/// copy it to their replies.
+/// A message between the first home of a deleted key and any other member. The first home chooses `op`, and the others echo it in their replies.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ReapMessage {
-    /// The sender asks whether the receiver holds exactly the tombstones with these digests. A node that is not a home
-    /// of a key must hold nothing for it. The receiver may agree only if its own fence is at least as high as `fence`,
-    /// and saved on its disk. From then on, the receiver refuses writes of these keys that were sent with a lower fence.
+    /// Asks whether the receiver holds exactly the tombstones with these digests, or nothing at all for a key of which it is not a home. The receiver may agree only if its own fence is at least `fence` and saved to disk. From then on, it rejects writes of these keys that were sent with a lower fence.
     Ask { op: OpId, keys: Vec<(Key, Digest)>, fence: u64 },
     /// The reply to `Ask`. The sender agrees for these keys, and has no operation in progress that could send older
     /// states of them. None of its earlier messages about these keys has a higher fence than `fence`.
     Agree { op: OpId, keys: Vec<Key>, fence: u64 },
-    /// The sender asks the receiver to delete the tombstones with these digests. A tombstone remains if the receiver's
-    /// state of its key has changed.
+    /// Asks the receiver to delete the tombstones with these digests. A tombstone is kept if the receiver's state of its key has changed.
     Drop { keys: Vec<(Key, Digest)> },
 }
 
-/// A node pings the peers that it suspects.
+/// A probe of a suspected peer, or its reply.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LivenessMessage {
     Ping,

@@ -1,4 +1,4 @@
-//! Defines all settings of a node. [`Config`] cannot get further fields, because programs write it out.
+//! The complete settings of a node. [`Config`] cannot gain fields, because programs construct it with a struct literal.
 
 use core::ops::{Deref, DerefMut};
 use core::time::Duration;
@@ -6,37 +6,32 @@ use core::time::Duration;
 use crate::config::Config;
 use crate::internal::ReapLimits;
 
-/// The settings for [`Node::start`](crate::Node::start). The fields of [`Config`] can be used like its own.
+/// The settings for [`Node::start`](crate::Node::start): a [`Config`], to which this type dereferences, and additional settings.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NodeConfig {
-    /// The settings that all releases have.
+    /// The settings common to all releases.
     pub base: Config,
-    /// The only founder listens this long on an empty disk before it founds a cluster, because it may have lost its disk. The time must
-    /// exceed the longest pause between two calls of a peer, which depends on the driver. The default is 0.
+    /// How long a sole founding member with an empty disk listens for peers before it bootstraps a cluster, in case it has merely lost its disk. Must exceed the longest gap between a peer's connection attempts, which depends on the driver. Defaults to 0.
     pub founding_wait: Duration,
-    /// If homes cannot be reached, fallbacks without the key fill the quorum of a get that a whole home, or a node with a
-    /// copy, has answered. Otherwise, such a get fails.
+    /// Whether to allow sloppy reads. If homes are unreachable, fallbacks without the key then complete the quorum of a get, provided that a caught-up home or a node with a copy has replied. Otherwise, such a get fails.
     pub fallbacks_fill_reads: bool,
-    /// The node refuses new requests that would wait half of this time for its store, and the copies of other nodes' writes at the
-    /// whole time. `None`: only the number and the size of the waiting requests are limited.
+    /// The limit on the expected wait for the store. The node rejects new requests at half of it, and the replication of other nodes' writes at the full limit. With `None`, only the number and size of waiting requests are limited.
     pub storage_wait_max: Option<Duration>,
-    /// The node announces all [features](crate::membership::Feature) to its peers. Its driver must support them.
+    /// Whether the node announces all optional protocol features to its peers. The driver must support them.
     pub announces_features: bool,
-    /// The driver passes [readings](crate::ClockReading) of the peers' clocks, and values expire by the majority's clock.
-    /// Otherwise, they expire by this node's. The default is true if there is a [`Config::expiry_interval`].
+    /// Whether values expire by the majority's clock rather than this node's. The driver must then pass [readings](crate::ClockReading) of the peers' clocks. Defaults to `true` if [`Config::expiry_interval`] is set.
     pub compares_clocks: bool,
-    /// Tombstones stay this long after all members have agreed on them, so that a younger copy of a disk can be merged. This needs a
-    /// [`Config::expiry_interval`], and a store that scans by [`Record::is_reapable`](crate::replica::Record::is_reapable) and
-    /// [`Record::next_expiry`](crate::replica::Record::next_expiry). `None`, the default: they go at once. In such a store, a
-    /// shorter retention applies only to later tombstones.
+    /// How long tombstones are kept after all members have agreed on them, so that a disk snapshot younger than that can be merged. With `None`, the default, they are reaped immediately.
+    ///
+    /// Requires a [`Config::expiry_interval`], and a store that scans by [`Record::is_reapable`](crate::replica::Record::is_reapable) and [`Record::next_expiry`](crate::replica::Record::next_expiry). In such a store, shortening the retention affects only later tombstones.
     pub tombstone_retention: Option<Duration>,
     pub(crate) reap_limits: ReapLimits,
     pub(crate) read_repairs_per_million: u32,
 }
 
 impl NodeConfig {
-    /// Returns the settings of a node whose driver was written for [`Node::new`](crate::Node::new).
+    /// Returns the settings for a node whose driver was written for [`Node::new`](crate::Node::new).
     pub fn of_former_driver(base: Config) -> Self {
         Self {
             base,
@@ -57,14 +52,14 @@ impl NodeConfig {
         self.reap_limits = limits;
     }
 
-    /// Lets only this many of a million gets repair the outdated homes that they find. Only the simulator sets this.
+    /// Sets how many gets per million repair the stale homes that they find. Only the simulator uses this.
     #[doc(hidden)]
     pub fn set_read_repair_chance(&mut self, per_million: u32) {
         self.read_repairs_per_million = per_million;
     }
 }
 
-/// Gives the further settings their defaults.
+/// Uses the defaults for the additional settings.
 impl From<Config> for NodeConfig {
     fn from(base: Config) -> Self {
         let storage_wait_max = Some(base.request_timeout / 5);

@@ -1,10 +1,10 @@
-//! Provides a map with an entry for each member of a cluster. Members are looked up for each message, and rarely change.
+//! A map with an entry per cluster member, optimized for lookups: they happen for every message, and members rarely change.
 
 use alloc::vec::Vec;
 
 use crate::id::NodeId;
 
-/// The entries are in the order of their nodes.
+/// Entries sorted by node ID.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NodeMap<V>(Vec<(NodeId, V)>);
 
@@ -29,18 +29,18 @@ impl<V> NodeMap<V> {
 
     #[inline]
     pub fn get(&self, node: NodeId) -> Option<&V> {
-        self.position(node).ok().map(|at| &self.0[at].1)
+        self.position(node).ok().map(|index| &self.0[index].1)
     }
 
     #[inline]
     pub fn get_mut(&mut self, node: NodeId) -> Option<&mut V> {
-        self.position(node).ok().map(|at| &mut self.0[at].1)
+        self.position(node).ok().map(|index| &mut self.0[index].1)
     }
 
-    /// Returns the same as a binary search. It needs none if the ids are consecutive, apart from one that is left out.
+    /// Equivalent to a binary search, but takes constant time if the IDs are consecutive with at most one missing.
     #[inline]
     pub fn position(&self, node: NodeId) -> Result<usize, usize> {
-        let is_at = |at: usize| self.0.get(at).is_some_and(|(other, _)| *other == node);
+        let is_at = |index: usize| self.0.get(index).is_some_and(|(other, _)| *other == node);
         let distance = self.0.first().map_or(0, |(first, _)| node.0.wrapping_sub(first.0)) as usize;
         let guess = distance.wrapping_sub(usize::from(!is_at(distance)));
         if is_at(guess) { Ok(guess) } else { self.0.binary_search_by_key(&node, |(other, _)| *other) }

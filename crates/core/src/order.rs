@@ -1,9 +1,8 @@
-//! Compares bytes that are often empty.
+//! Fast comparison of byte strings that are often empty.
 
 use core::cmp::Ordering;
 
-/// Returns the same as `a.cmp(b)`. An empty slice often points to no memory, and `memcmp` then takes a hundred times as
-/// long on processors with masked loads.
+/// Equivalent to `a.cmp(b)`. An empty slice often has a dangling pointer, which makes `memcmp` a hundred times slower on processors with masked loads.
 #[inline]
 pub(crate) fn compare_bytes(a: &[u8], b: &[u8]) -> Ordering {
     if a.is_empty() || b.is_empty() { a.len().cmp(&b.len()) } else { a.cmp(b) }

@@ -1,11 +1,10 @@
-//! Ensures that an overload ends when its cause ends.
+//! Overload protection, which ensures that an overload ends when its cause does.
 //!
-//! A slow replica looks like a failed one, and the cure for a failed one is more work: a fallback, a hint, a second message.
-//! If all replicas are slow, that work keeps them slow. Three rules prevent this:
+//! A slow replica looks like a failed one, and the remedy for a failed one is more work: a fallback, a hint, a second message. If all replicas are slow, that work keeps them slow. Three rules prevent this:
 //!
-//! - A node admits work by the time that it would wait for the store, and [optional work](Work) stops first.
-//! - While the cluster is busy, extra work for replicas that are only slow has a [budget](RetryBudget).
-//! - A write whose time is up before the store has begun it is dropped (`coordinator/put.rs`).
+//! - A node admits work according to its expected wait for the store, and sheds [optional work](Work) first.
+//! - While the cluster is busy, extra work on account of replicas that are merely slow has a [budget](RetryBudget).
+//! - A write that times out before the store has started it is dropped (`coordinator/put.rs`).
 
 mod store_queue;
 
@@ -17,21 +16,21 @@ use crate::id::NodeId;
 use crate::key::Key;
 use crate::time::Instant;
 
-/// The kinds of work, in the order in which a node refuses them.
+/// The kinds of work, in the order in which a node sheds them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
-    /// Work that can wait, or that only helps if a message was lost. Beyond its limit, it needs the budget.
+    /// Work that can wait, or that helps only if a message was lost. Beyond its limit, it draws on the budget.
     Extra,
-    /// Work in the place of a home. It costs the cluster more than at the home itself.
+    /// Work done in place of a home, which costs the cluster more than it would at the home itself.
     Fallback,
-    /// A request for which nothing was done yet.
+    /// A request on which no work has been done yet.
     New,
-    /// A copy of a write that has its dot. A refusal only postpones it, and adds a hint.
+    /// The replication of a write that already has its dot. Rejecting it only postpones it, and adds a hint.
     Replica,
 }
 
 impl Work {
-    /// Returns the share of [`storage_wait_max`](crate::NodeConfig::storage_wait_max) that this work may wait.
+    /// Returns how long this work may wait, in sixteenths of [`storage_wait_max`](crate::NodeConfig::storage_wait_max).
     fn sixteenths(self) -> u32 {
         match self {
             Self::Extra => 1,
@@ -42,17 +41,17 @@ impl Work {
     }
 }
 
-/// This many requests pay for one extra message.
+/// The number of requests that pay for one extra message.
 const REQUESTS_PER_RETRY: u32 = 32;
 
-/// A full budget pays for this many extra messages at once.
+/// The burst of extra messages that a full budget allows.
 const RETRIES_MAX: u32 = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct RetryBudget {
     /// The number of requests after which the budget is full again.
     debt: u32,
-    /// The cluster counts as busy until this time, because a peer has refused work.
+    /// The time until which the cluster is considered busy, because a peer has rejected work.
     busy_until: Instant,
 }
 
@@ -81,12 +80,12 @@ impl Cx<'_> {
         self.admits(&self.env.pending_storage.updates, key, work)
     }
 
-    /// All work for a key of which this node is no home is that of a fallback.
+    /// Any work on a key of which this node is not a home counts as fallback work.
     fn admits(&self, queue: &StoreQueue, key: &Key, work: Work) -> bool {
         queue.admits(self.time(), Work::Fallback) || (queue.admits(self.time(), work) && self.is_home(key))
     }
 
-    /// Returns whether the store of this node has a queue that is no mere burst.
+    /// Returns whether this node's store has a standing queue, as opposed to a brief burst.
     pub fn has_backlog(&self) -> bool {
         let storage = &self.env.pending_storage;
         [&storage.reads, &storage.updates].iter().any(|queue| !queue.admits(self.time(), Work::Extra))
@@ -98,8 +97,7 @@ impl Cx<'_> {
         !is_busy || self.env.retry_budget.spend()
     }
 
-    /// Returns whether a request may turn to another node, because `node` is late. If `node` is silent altogether, the other
-    /// one only takes over its load.
+    /// Returns whether a request may try another node because `node` is late. If `node` is completely silent, that is not extra work: the other node merely takes over its load.
     pub fn may_replace(&mut self, node: NodeId) -> bool {
         self.silence_of(node) >= self.env.config.replica_timeout || self.take_extra_work()
     }
@@ -109,7 +107,7 @@ impl Cx<'_> {
         self.time().since(self.env.liveness.last_heard(node))
     }
 
-    /// Returns whether a request has used half of its time, or of the usual timeout. It then tries everything that can save it.
+    /// Returns whether a request has used up half of its own timeout, or of the default one. From then on it tries every means to succeed.
     pub fn is_urgent(&self, started_at: Instant, expires_at: Instant) -> bool {
         self.time().since(started_at) >= expires_at.since(started_at).min(self.env.config.request_timeout) / 2
     }

@@ -1,4 +1,4 @@
-//! Remembers which state machine waits for the replies to each request that this node has sent to replicas.
+//! Routing of replicas' replies to the state machine that sent the request.
 
 use crate::deque_map::DequeMap;
 use crate::id::{NodeId, OpId};
@@ -17,17 +17,21 @@ pub(crate) enum Requester {
     Rescue,
 }
 
-/// The reason for which a node reads from or writes to a replica.
+/// Why a node reads from or writes to a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Purpose {
+    /// A client's get.
     Get,
+    /// A client's put.
     Put,
+    /// The repair of a stale replica that a get found.
     ReadRepair,
+    /// The delivery of a hint to its home.
     HintDelivery,
-    /// The node compares or fetches a partition, or rebuilds a damaged record.
+    /// The comparison or fetch of a partition, or the rebuild of a damaged record.
     AntiEntropy,
-    /// The node gives records to their homes.
+    /// The transfer of records to their homes.
     Handoff,
 }
 
@@ -39,9 +43,7 @@ impl PeerRequests {
         self.0.insert(op, requester);
     }
 
-    /// Returns the state machine that waits for a reply to the request `op`. `None`: the request is over, or nothing
-    /// depends on the reply. Gets, puts, forwards and rescues send a request to several nodes, and [end](Self::end) it
-    /// themselves. The others send each request to one node, so the first reply ends it.
+    /// Returns the state machine that is waiting for a reply to `op`, or `None` if the request has ended or nothing depends on the reply. Gets, puts, forwards and rescues send a request to several nodes, and [end](Self::end) it themselves. The others send each request to one node, so the first reply ends it.
     pub fn on_reply(&mut self, op: OpId) -> Option<Requester> {
         let requester = *self.0.get(&op)?;
         if !matches!(requester, Requester::Gets | Requester::Puts | Requester::Forwards | Requester::Rescue) {
@@ -50,7 +52,7 @@ impl PeerRequests {
         Some(requester)
     }
 
-    /// Only a read repair writes without waiting for the reply.
+    /// An unknown `op` is a read repair, the only kind of write that does not wait for a reply.
     pub fn purpose(&self, op: OpId) -> Purpose {
         match self.0.get(&op) {
             Some(Requester::Gets) => Purpose::Get,
@@ -66,7 +68,7 @@ impl PeerRequests {
         self.0.remove(&op);
     }
 
-    /// Call this when `requester` no longer waits for any reply.
+    /// Ends all requests of `requester`, which has stopped waiting for replies.
     pub fn end_all(&mut self, requester: Requester) {
         self.0.retain(|other| *other != requester);
     }

@@ -1,4 +1,4 @@
-//! Issues a ticket for each storage request, and remembers which operation waits for its completion.
+//! The storage requests in flight: their tickets, and the operations waiting for them.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -16,7 +16,7 @@ use crate::storage::Ticket;
 use crate::time::Instant;
 use crate::version::Digest;
 
-/// The operation that waits for a storage request.
+/// The operation that is waiting for a storage request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Waiter {
     /// A get reads this node's copy.
@@ -47,7 +47,7 @@ pub(crate) enum Waiter {
     ExchangeMerge { op: OpId },
     /// A peer asks whether this node holds a state durably.
     Confirm { from: NodeId, op: OpId, digest: Digest },
-    /// Handoff lists the partitions of which the store has records, to find those that belong to other nodes.
+    /// Handoff lists the non-empty partitions, to find those that belong to other nodes.
     HandoffSurvey,
     /// Handoff reads a page of a partition, to find keys that belong to other nodes.
     HandoffScan { partition: Partition },
@@ -63,13 +63,13 @@ pub(crate) enum Waiter {
     ReapAnswer { from: NodeId, op: OpId, keys: Vec<(Key, Digest)> },
     /// Reaping deletes a tombstone.
     ReapDrop,
-    /// The reaper stamps a tombstone, and may reap it only while the ring is `ring`.
+    /// The reaper gives a tombstone its retention timestamp, and may reap it only while the ring is still `ring`.
     ReapStamp { ring: crate::ring::RingVersion },
-    /// Membership saves the cluster's state.
+    /// Membership saves the cluster state.
     ClusterSaved,
     /// A damaged record is replaced with the state of the other homes.
     Rebuild,
-    /// No operation waits. An example is a read repair of this node's own copy.
+    /// Nothing is waiting, as with a read repair of this node's own copy.
     Ignored,
     /// A listing, coordinated by this node or by a peer, scans this node's records.
     Listing(LocalScan),
@@ -79,8 +79,7 @@ pub(crate) enum Waiter {
     Expiry,
 }
 
-/// The storage requests in flight. Tickets rise, and the store completes requests mostly in that order. Both queues
-/// therefore remove entries near the front.
+/// The storage requests in flight. Tickets increase, and the store completes requests roughly in that order, so both queues remove entries near the front.
 #[derive(Debug, Default)]
 pub(crate) struct PendingStorage {
     last_ticket: u64,
@@ -95,7 +94,7 @@ pub(crate) struct PendingStorage {
     updates_issued: u64,
     /// The last time at which the store applied or synced an update, or had none to work on.
     progress_at: Instant,
-    /// The reads of single keys. A store may serve them beside the updates.
+    /// Single-key reads, which a store may serve concurrently with updates.
     pub reads: StoreQueue,
     pub updates: StoreQueue,
 }
@@ -123,7 +122,7 @@ impl PendingStorage {
         Self { reads: StoreQueue::new(wait_max), updates: StoreQueue::new(wait_max), ..Self::default() }
     }
 
-    /// `update` describes the request if it is an update.
+    /// Issues a ticket. `update` must be given if the request is an update.
     pub fn issue(&mut self, waiter: Waiter, update: Option<(&Key, &Update)>) -> Ticket {
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
@@ -140,8 +139,7 @@ impl PendingStorage {
         ticket
     }
 
-    /// Ends a request, and returns its waiter. The function returns `None` if this node did not send such a request, or
-    /// if it is already complete.
+    /// Ends a request and returns its waiter, or `None` if the ticket is unknown or already completed.
     pub fn complete(&mut self, ticket: Ticket) -> Option<Waiter> {
         self.take(ticket).map(|(waiter, _)| waiter)
     }
@@ -161,8 +159,8 @@ impl PendingStorage {
     }
 
     pub fn await_sync(&mut self, ticket: Ticket, update: UnsyncedUpdate) {
-        let at = self.unsynced.partition_point(|(earlier, _)| *earlier < ticket);
-        self.unsynced.insert(at, (ticket, update));
+        let index = self.unsynced.partition_point(|(earlier, _)| *earlier < ticket);
+        self.unsynced.insert(index, (ticket, update));
     }
 
     /// Removes and returns the next update that a sync up to the ticket `through` has made durable.
@@ -170,14 +168,14 @@ impl PendingStorage {
         self.unsynced.pop_front_if(|(ticket, _)| *ticket <= through).map(|(_, update)| update)
     }
 
-    /// Removes and returns all updates that wait for a sync. If it has failed, they may or may not be durable.
+    /// Removes and returns all updates that are waiting for a sync. After a failed sync, they may or may not be durable.
     pub fn take_unsynced(&mut self) -> impl Iterator<Item = UnsyncedUpdate> + use<> {
         core::mem::take(&mut self.unsynced).into_iter().map(|(_, update)| update)
     }
 
     /// Returns whether an update of `key` may not be durable yet. A crash might then restore the older state.
     pub fn is_updating(&self, key: &Key) -> bool {
-        // These two add no version, and their timers can keep step with those of the reaper.
+        // Ignore these two: they add no version, and their timers can stay in phase with the reaper's.
         let mut adding = self
             .waiting
             .values()
@@ -208,7 +206,7 @@ impl PendingStorage {
         self.progress_at = now;
     }
 
-    /// Returns the time since which the store has neither applied nor synced an update. `None`: it has none to work on.
+    /// Returns the time since which the store has neither applied nor synced an update, or `None` if it has none pending.
     pub fn busy_since(&self) -> Option<Instant> {
         (self.updates_waiting > 0 || !self.unsynced.is_empty()).then_some(self.progress_at)
     }
@@ -217,7 +215,7 @@ impl PendingStorage {
         self.waiting.len() + self.unsynced.len()
     }
 
-    /// These scans change nothing, and their timers can fall together with any other one each time.
+    /// Returns whether only periodic scans are pending. They change nothing, and their timers can coincide with any other timer every time.
     pub fn has_only_routine_scans(&self) -> bool {
         self.waiters().all(|waiter| matches!(waiter, Waiter::ReapScan | Waiter::ExpiryScan))
     }
@@ -274,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_is_under_way_until_it_is_durable() {
+    fn an_update_is_in_flight_until_it_is_durable() {
         let mut pending = PendingStorage::default();
         let key = Key::new(b"b", b"k");
         let ticket = pending.issue(Waiter::Ignored, Some((&key, &Update::Confirm)));

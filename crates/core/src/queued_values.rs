@@ -1,7 +1,6 @@
-//! Counts the bytes of the values that wait in a queue.
+//! Accounting for the bytes of the values waiting in a queue.
 //!
-//! Each change of a [large](DataType::is_large) set or map queues a whole new version, but the versions share nearly all of their
-//! memory. So such a value counts once, and each further version with what distinguishes it from the one before.
+//! Each change to a [large](DataType::is_large) set or map queues a full new version, but the versions share nearly all of their memory. Such a value is therefore counted once, plus each additional version's delta from the previous one.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -18,8 +17,7 @@ pub struct QueuedValues {
     is_by_memory: bool,
 }
 
-/// An actor belongs to one key, so the first actor of a clock identifies the versions of one value. The number tells copies apart that
-/// share no memory.
+/// The key under which the versions of one value are grouped. An actor belongs to a single key, so a clock's first actor identifies the value. The number distinguishes copies that share no memory.
 type Family = (Actor, usize);
 
 #[derive(Debug)]
@@ -28,7 +26,7 @@ struct Versions {
     count: usize,
 }
 
-/// The share of one entry in [`QueuedValues`].
+/// One entry's share of [`QueuedValues`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Charge {
     bytes: u64,
@@ -44,9 +42,9 @@ impl Charge {
 }
 
 impl QueuedValues {
-    /// Creates a total in which a copy counts whole if it shares no memory with the others, for example because it was decoded anew.
+    /// Creates a total in which a copy counts in full if it shares no memory with the others, for example because it was decoded separately.
     ///
-    /// Equal inputs can then give different totals, so the core must not use this: a replay would decide otherwise.
+    /// Equal inputs can then give different totals, so the core must not use this: a replay would diverge.
     pub fn by_memory() -> Self {
         Self { is_by_memory: true, ..Self::default() }
     }
@@ -88,7 +86,7 @@ impl QueuedValues {
         charge
     }
 
-    /// Removes the entry that has got `charge`.
+    /// Removes the entry for which `charge` was returned.
     pub fn remove(&mut self, charge: &Charge) {
         self.bytes -= charge.bytes;
         for family in &charge.large {
@@ -101,7 +99,7 @@ impl QueuedValues {
         }
     }
 
-    /// Returns whether the total is that of `charges`.
+    /// Returns whether the total matches `charges`.
     pub(crate) fn is_sum_of<'a>(&self, charges: impl Iterator<Item = &'a Charge>) -> bool {
         let shared: u64 = self.large.values().map(|versions| versions.last.value_bytes()).sum();
         self.bytes == shared + charges.map(|charge| charge.bytes).sum::<u64>()

@@ -1,7 +1,6 @@
-//! Decides which homes a get asks, and when.
+//! Read policies, which decide which homes (primary replicas) a get contacts, and when.
 //!
-//! A policy only saves messages or time. It cannot weaken a quorum: the coordinator counts replies as always, and asks further
-//! homes by itself as soon as those that it has asked are too few for R or PR. But a get repairs only the homes that it has asked.
+//! A policy can save messages or time, but cannot weaken a quorum: the coordinator counts replies as usual, and contacts additional homes as soon as those already asked are too few for R or PR. A get does, however, repair only the homes that it has asked.
 
 mod stateful;
 
@@ -13,37 +12,40 @@ pub use self::stateful::{
 };
 use crate::id::NodeId;
 
-/// Without a fixed delay, a hedged get waits at least this long. Below it, the timer would cost more than the hedge can save.
+/// The minimum adaptive hedge delay. Below it, the timer would cost more than the hedge can save.
 const HEDGE_DELAY_MIN: Duration = Duration::from_millis(2);
 
-/// One hedged get in this many asks all homes. Otherwise, a home that was slow once would be neither measured nor repaired again.
+/// One hedged get in this many asks all homes. Otherwise, a home that was slow once would never be measured or repaired again.
 const ALL_HOMES_ONE_IN: u32 = 32;
 
-/// A policy applies to the gets of clients. Gets of a bucket that has, or had, fewer homes than the cluster's N always ask all.
+/// How a client's get chooses the homes to contact.
+///
+/// Gets in a bucket that has, or once had, fewer homes than the cluster's N always contact all of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ReadPolicy {
-    /// The get asks all homes, as in the Dynamo paper.
+    /// Ask all homes immediately, as in the Dynamo paper.
     #[default]
     AllAtOnce,
-    /// The get asks the R fastest homes, and the others if it has no quorum after a delay.
+    /// Ask the R fastest homes first, and the others if there is no quorum after a delay.
     Hedged {
-        /// `None`: the delay is the usual latency of the slowest home that was asked, plus four deviations.
+        /// The delay. With `None`, it is the mean latency of the slowest home asked, plus four deviations.
         after: Option<Duration>,
     },
-    /// Only the simulator can use a policy of your own.
+    /// A custom stateless policy. Available only in the simulator.
     Custom(CustomReadPolicy),
-    /// Each node has an instance of your own type. Only the simulator can use one.
+    /// A custom stateful policy, with one instance per node. Available only in the simulator.
     Stateful(NamedPolicy),
 }
 
-/// Two policies are equal if their names are.
+/// A read policy defined by a function. Two policies are equal if their names are.
 #[derive(Clone, Copy, Debug)]
 pub struct CustomReadPolicy {
-    /// The name identifies the policy.
+    /// The name that identifies the policy.
     pub name: &'static str,
-    /// The function must be pure, or a seed no longer determines its run. It lists the homes that it prefers first. Homes that it
-    /// leaves out are asked only when they are needed. Other nodes and repeated homes are ignored.
+    /// Returns the reads to issue, preferred homes first. Omitted homes are asked only when needed. Duplicates and nodes that are not homes are ignored.
+    ///
+    /// Must be pure, so that a seed determines its run.
     pub plan: fn(&ReadChoice<'_>) -> Vec<PlannedRead>,
 }
 
@@ -55,52 +57,52 @@ impl PartialEq for CustomReadPolicy {
 
 impl Eq for CustomReadPolicy {}
 
-/// A policy knows this about one get.
+/// The information that a policy has about one get.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct ReadChoice<'a> {
-    /// The homes of the key, in the order of its preference list.
+    /// The homes of the key, in preference list order.
     pub homes: &'a [Home],
     /// The number of replies that the get needs.
     pub needed: usize,
-    /// Each get has another random number, which depends only on the seed.
+    /// A random number that differs for each get, derived from the seed.
     pub random: u32,
     /// The time on the coordinator's monotonic clock.
     pub now: Duration,
-    /// The number of members of the cluster. Each of them coordinates gets.
+    /// The number of cluster members, all of which coordinate gets.
     pub members: usize,
 }
 
-/// The coordinator knows this about one home.
+/// The coordinator's view of one home.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Home {
-    /// A plan names the home by this id.
+    /// The ID by which a plan refers to this home.
     pub node: NodeId,
-    /// The home is the coordinator itself.
+    /// Whether this home is the coordinator itself.
     pub is_local: bool,
-    /// The home has left several requests unanswered.
+    /// Whether this home has left several requests unanswered.
     pub is_suspected: bool,
-    /// Both numbers are 0 until the home has replied to a get of this coordinator.
+    /// The latency of reads from this home. Zero until it has replied to one of this coordinator's gets.
     pub latency: ObservedLatency,
 }
 
-/// The time from a read to its reply, smoothed as TCP smooths its round trips (RFC 6298).
+/// The time from a read to its reply, smoothed like TCP's round-trip time (RFC 6298).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ObservedLatency {
-    /// The latest reply has an eighth of the weight.
+    /// The exponentially weighted moving average, in which the latest reply has a weight of 1/8.
     pub mean: Duration,
-    /// The mean distance of the latencies from `mean`.
+    /// The smoothed mean deviation from `mean`.
     pub deviation: Duration,
 }
 
-/// The coordinator asks `home` after this delay, unless it has responded by then.
+/// A read that the coordinator sends after a delay, unless it has responded to the client by then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlannedRead {
-    /// This must be one of the homes of the key.
+    /// The node to ask, which must be a home of the key.
     pub home: NodeId,
-    /// The delay counts from the start of the get. The coordinator limits it to its replica timeout.
+    /// The delay from the start of the get, capped at the replica timeout.
     pub after: Duration,
 }
 
@@ -116,7 +118,7 @@ impl ObservedLatency {
 }
 
 impl ReadPolicy {
-    /// Returns the reads that a policy without state asks for.
+    /// Returns the reads that a stateless policy requests.
     pub(crate) fn wishes(self, choice: &ReadChoice<'_>) -> Vec<PlannedRead> {
         match self {
             Self::AllAtOnce | Self::Stateful(_) => choice.all_homes(Duration::ZERO).collect(),
@@ -127,12 +129,11 @@ impl ReadPolicy {
 }
 
 impl ReadChoice<'_> {
-    /// Turns the `wishes` of a policy into a plan that has each home exactly once, with a delay of at most `delay_max`. The shortest
-    /// delays come first.
-    pub(crate) fn complete(&self, wishes: Vec<PlannedRead>, delay_max: Duration) -> Vec<PlannedRead> {
+    /// Turns the reads that a policy requested into a plan that has each home exactly once, with a delay of at most `delay_max`, sorted by delay.
+    pub(crate) fn complete(&self, requested: Vec<PlannedRead>, delay_max: Duration) -> Vec<PlannedRead> {
         let mut plan: Vec<PlannedRead> = Vec::with_capacity(self.homes.len());
-        for PlannedRead { home, after } in wishes.into_iter().chain(self.all_homes(delay_max)) {
-            if self.homes.iter().any(|it| it.node == home) && plan.iter().all(|it| it.home != home) {
+        for PlannedRead { home, after } in requested.into_iter().chain(self.all_homes(delay_max)) {
+            if self.homes.iter().any(|known| known.node == home) && plan.iter().all(|read| read.home != home) {
                 plan.push(PlannedRead { home, after: after.min(delay_max) });
             }
         }
@@ -195,7 +196,7 @@ mod tests {
         assert!(latency.mean < MS + MS / 100 && latency.deviation < MS / 100, "{latency:?}");
     }
 
-    /// The plan names strangers and repeats homes, with any delays.
+    /// A plan with duplicates, nodes that are not homes, and arbitrary delays.
     fn careless(choice: &ReadChoice<'_>) -> Vec<PlannedRead> {
         let read = |byte: u8| PlannedRead { home: NodeId((byte % 8).into()), after: u32::from(byte) * MS };
         let mut plan: Vec<PlannedRead> = choice.random.to_le_bytes().map(read).to_vec();

@@ -1,8 +1,6 @@
-//! Defines the ring of consistent hashing: the token space, its partitions, and the nodes that own them.
+//! The consistent hashing ring: the token space, its partitions, and the nodes that store them.
 //!
-//! This is strategy 3 of the Dynamo paper (sections 4.2, 4.3 and 6.2): Q equal partitions, whose number is fixed when
-//! the cluster is created. In the paper, the homes of a key follow from the order of the partitions' owners. Here, the
-//! ring contains the N homes of each partition, so the claim can choose each of them.
+//! This is strategy 3 of the Dynamo paper (sections 4.2, 4.3 and 6.2): Q equal partitions, with Q fixed when the cluster is created. In the paper, the N *homes* (primary replicas) of a key follow from the order of the partitions' owners. Here, the ring lists the homes of each partition explicitly, so that the claim algorithm can choose each of them.
 
 mod claim;
 mod layout;
@@ -29,14 +27,14 @@ pub use transition::{Phase, Placement, RingEpoch, RingVersion};
 use self::layout::Layout;
 use crate::id::NodeId;
 
-/// The maximum length of a preference list of the ring. If too few of these nodes are available, requests use other members.
+/// The maximum length of a preference list. If too few of its nodes are available, requests use other members.
+#[doc(hidden)]
 pub const PREFERENCE_LIST_MAX: usize = 32;
-/// The maximum number of homes of all partitions together. If N times the number of partitions exceeds it, the ring
-/// contains fewer homes per partition. The other homes are then those of the partitions that follow.
+/// The maximum number of homes across all partitions. If N times the number of partitions exceeds it, the ring lists fewer homes per partition, and the remaining homes are those of the following partitions.
+#[doc(hidden)]
 pub const HOMES_MAX: usize = 1 << 19;
 
-/// The homes of all partitions in one [`RingEpoch`]. During a ring change, it also contains the next homes. A ring is
-/// cheap to clone.
+/// The assignment of partitions to their homes. During a ring change, it also holds the next assignment. Cheap to clone.
 ///
 /// ```
 /// use cartwheel_core::{Key, id::NodeId, ring::Ring};
@@ -54,22 +52,28 @@ struct Table {
     members: Vec<NodeId>,
     now: Arc<Layout>,
     next: Option<(Phase, Arc<Layout>)>,
-    /// This is no part of the version, because it is the same for all rings of a cluster.
+    /// Not part of the version, because it is the same for all rings of a cluster.
     founding_n: Option<u8>,
 }
 
+/// Why a [`Ring`] could not be created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RingError {
     /// The number of partitions is not a power of two between [`Ring::PARTITIONS_MIN`] and [`Ring::PARTITIONS_MAX`].
     Partitions {
+        /// The requested number of partitions.
         asked: u32,
     },
+    /// The list of members is empty.
     NoMembers,
+    /// This member is listed twice.
     DuplicateMember(NodeId),
 }
 
 impl Ring {
+    /// The minimum number of partitions.
     pub const PARTITIONS_MIN: u32 = 8;
+    /// The maximum number of partitions.
     pub const PARTITIONS_MAX: u32 = 1 << 16;
 
     /// Creates a ring with `partitions` partitions, each with `n` of the `members` as its homes. The order of `members`
@@ -93,22 +97,25 @@ impl Ring {
         Ok(Self::founded(&claimants, partitions, n))
     }
 
-    /// Creates the first ring of a cluster. It panics if [`Ring::new`] would return an error.
+    /// Creates the first ring of a cluster. Panics where [`Ring::new`] would return an error.
+    #[doc(hidden)]
     pub fn founded(claimants: &[Claimant], partitions: u32, n: u8) -> Self {
         let homes = claim_homes(&[], claimants, partitions, n);
         Self::settled(RingEpoch::FIRST, Arc::new(Layout::new(homes, partitions as usize)))
     }
 
-    /// Returns all nodes that are a home of a partition now or after the current ring change, in order.
+    /// Returns all nodes that are a home of some partition, now or after the current ring change, sorted by ID.
     pub fn members(&self) -> &[NodeId] {
         &self.0.members
     }
 
+    /// Returns the number of partitions.
     #[inline]
     pub fn partitions(&self) -> u32 {
         u32::try_from(self.0.now.owners().len()).unwrap_or(u32::MAX)
     }
 
+    /// Returns the partition that contains `token`.
     #[inline]
     pub fn partition(&self, token: Token) -> Partition {
         token.partition(self.partitions())
@@ -119,31 +126,31 @@ impl Ring {
         self.0.now.owners()
     }
 
-    /// Returns the homes that this ring lists: those of the first partition, then those of the second one, and so on.
-    /// All partitions have equally many.
+    /// Returns the homes that this ring lists, concatenated in partition order. Every partition has the same number.
     ///
-    /// Rings of earlier releases list only the owner of each partition. Use [`Ring::preference_list`] to find the
-    /// homes of a key in any ring.
+    /// Rings created by older releases list only the owner of each partition. Use [`Ring::preference_list`] to find the homes of a key in any ring.
     pub fn homes(&self) -> &[NodeId] {
         self.0.now.homes()
     }
 
+    /// Returns the owner of `partition`, which is its first home.
     pub fn owner(&self, partition: Partition) -> NodeId {
         self.owners()[partition.index()]
     }
 
-    /// Returns the nodes from which to *read* a key with this token: `n` homes, then fallbacks. No new home that may still
-    /// lack data counts as a home here, but it can be a fallback.
+    /// Returns the nodes from which to *read* a key with this token: `n` homes, then fallbacks. During a ring change, a new home that may still lack data appears only as a fallback, if at all.
     pub fn preference_list(&self, token: Token, n: u8) -> PreferenceList {
         self.partition_preference_list(self.partition(token), n)
     }
 
+    /// Returns the [preference list](Self::preference_list) shared by all keys in `partition`.
     pub fn partition_preference_list(&self, partition: Partition, n: u8) -> PreferenceList {
         self.partition_placement(partition, n).list
     }
 
     /// Returns the homes in the [preference list](Self::partition_preference_list) of `partition`, without building
     /// the list.
+    #[doc(hidden)]
     #[inline]
     pub fn read_homes(&self, partition: Partition, n: u8) -> &[NodeId] {
         match &self.0.next {
@@ -152,20 +159,20 @@ impl Ring {
         }
     }
 
-    /// Returns each set of homes of which a put to `partition` needs a quorum. During a ring change, there are two sets,
-    /// which may be equal.
+    /// Returns each set of homes in which a put to `partition` needs a quorum. During a ring change there are two sets, which may be equal.
+    #[doc(hidden)]
     #[inline]
     pub fn write_home_sets(&self, partition: Partition, n: u8) -> impl Iterator<Item = &[NodeId]> {
         let next = self.0.next.as_ref().map(|(_, next)| self.homes_in(next, partition, n));
         core::iter::once(self.homes_in(&self.0.now, partition, n)).chain(next)
     }
 
-    /// Checks whether `node` is a home of `token`, now or after the current ring change.
+    /// Returns whether `node` is one of the `n` homes of `token`, now or after the current ring change.
     pub fn is_home(&self, node: NodeId, token: Token, n: u8) -> bool {
         self.is_home_of(node, self.partition(token), n)
     }
 
-    /// Checks whether `node` is a home of `partition`, now or after the current ring change.
+    /// Returns whether `node` is one of the `n` homes of `partition`, now or after the current ring change.
     pub fn is_home_of(&self, node: NodeId, partition: Partition, n: u8) -> bool {
         let is_home = |layout: &Layout| self.homes_in(layout, partition, n).contains(&node);
         is_home(&self.0.now) || self.0.next.as_ref().is_some_and(|(_, next)| is_home(next))
@@ -198,12 +205,12 @@ impl fmt::Display for RingError {
         match self {
             Self::Partitions { asked } => write!(
                 f,
-                "{asked}; allowed: a power of two from {} to {}",
+                "{asked}; must be a power of two from {} to {}",
                 Ring::PARTITIONS_MIN,
                 Ring::PARTITIONS_MAX
             ),
             Self::NoMembers => write!(f, "a ring needs at least one member"),
-            Self::DuplicateMember(node) => write!(f, "member {node} is named twice"),
+            Self::DuplicateMember(node) => write!(f, "member {node} is listed twice"),
         }
     }
 }

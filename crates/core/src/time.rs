@@ -1,10 +1,9 @@
-//! Defines points in time. The core has no clock: the driver passes the time with each input.
+//! Points in time. The core has no clock: the driver passes the time with each input.
 
 use core::ops::{Add, Sub};
 use core::time::Duration;
 
-/// Nanoseconds since an epoch that the driver chooses. The value never decreases within one boot, and has no meaning on
-/// other nodes.
+/// Monotonic time, in nanoseconds since an epoch of the driver's choosing. It never decreases within one run of a node, and is meaningless on other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(pub u64);
 
@@ -29,17 +28,17 @@ impl Sub for Instant {
     }
 }
 
-/// Microseconds since the Unix epoch, by this node's clock. Clocks differ between nodes, jump, and go back, so no
-/// safety property may depend on this time. Each version stores it for people to read. It decides between versions only
-/// under last-write-wins, and in buckets that show one value. The clocks of the majority decide when a value expires.
+/// Wall-clock time, in microseconds since the Unix epoch according to this node's clock.
+///
+/// Clocks differ between nodes, jump, and go backwards, so no safety property may depend on this time. Each version stores it for people to read. It orders versions only under last-write-wins and in buckets that return a single value. Expiry is decided by the majority's clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WallTime(pub u64);
 
-/// The time of both clocks of the driver when it passes an input to the core.
+/// The readings of the driver's two clocks when it passes an input to the core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Now {
-    /// The time for all timeouts.
+    /// The time used for all timeouts.
     pub monotonic: Instant,
-    /// The time that writes get.
+    /// The time used to timestamp writes.
     pub wall: WallTime,
 }

@@ -1,10 +1,8 @@
-//! Measures the cost of anti-entropy between two nodes with a million keys each, by counting the messages that they
-//! exchange. If 100 keys differ, the cost must match the theory for the shape of the trees (one tree with 16^4 leaves
-//! for each partition). If no key differs, the nodes must exchange only the roots.
+//! The cost of anti-entropy between two nodes with a million keys each, measured by counting their messages. If 100 keys differ, the cost must match the theory for the trees' shape (one tree with 16^4 leaves per partition). If none differ, the nodes must exchange only the roots.
 
 #![expect(
     clippy::disallowed_types,
-    reason = "theory and tolerance are judged here; nothing is decided by them"
+    reason = "floats only compare a measurement with the theory"
 )]
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -181,8 +179,8 @@ impl Pair {
             pair.peers.push(Peer { node, trees: pair.common.trees.clone(), differences: BTreeMap::new() });
             outboxes.push(outbox);
         }
-        for (at, mut outbox) in outboxes.into_iter().enumerate() {
-            pair.carry_out(at, &mut outbox);
+        for (index, mut outbox) in outboxes.into_iter().enumerate() {
+            pair.carry_out(index, &mut outbox);
         }
         pair
     }
@@ -191,24 +189,24 @@ impl Pair {
         Now { monotonic: self.now, wall: WallTime(self.now.0 / 1_000) }
     }
 
-    fn handle(&mut self, at: usize, input: Input) {
+    fn handle(&mut self, index: usize, input: Input) {
         let now = self.clock();
         let mut outbox = Outbox::new();
-        self.peers[at].node.handle(now, input, &mut outbox);
-        self.carry_out(at, &mut outbox);
+        self.peers[index].node.handle(now, input, &mut outbox);
+        self.carry_out(index, &mut outbox);
     }
 
-    fn carry_out(&mut self, at: usize, outbox: &mut Outbox) {
+    fn carry_out(&mut self, index: usize, outbox: &mut Outbox) {
         let outputs: Vec<Output> = outbox.drain().collect();
         for output in outputs {
             match output {
                 Output::Send { to, message } => {
                     self.traffic.count(&message);
-                    self.messages.push_back((at, to, message));
+                    self.messages.push_back((index, to, message));
                 }
                 Output::Storage(request) => {
-                    for completion in self.peers[at].answer(&self.common, request) {
-                        self.handle(at, Input::Storage(completion));
+                    for completion in self.peers[index].answer(&self.common, request) {
+                        self.handle(index, Input::Storage(completion));
                     }
                 }
                 _ => {}
@@ -217,8 +215,8 @@ impl Pair {
     }
 
     fn settle(&mut self) {
-        while let Some((at, to, message)) = self.messages.pop_front() {
-            let from = NodeId(at as u64 + 1);
+        while let Some((index, to, message)) = self.messages.pop_front() {
+            let from = NodeId(index as u64 + 1);
             self.handle(to.0 as usize - 1, Input::Peer { from, message });
         }
     }
@@ -226,9 +224,9 @@ impl Pair {
     fn tick(&mut self) {
         let due = |peer: &Peer| peer.node.next_timeout();
         self.now = self.peers.iter().filter_map(due).min().expect("there are timers").max(self.now);
-        for at in 0..self.peers.len() {
-            if due(&self.peers[at]).is_some_and(|due| due <= self.now) {
-                self.handle(at, Input::Timeout);
+        for index in 0..self.peers.len() {
+            if due(&self.peers[index]).is_some_and(|due| due <= self.now) {
+                self.handle(index, Input::Timeout);
                 self.settle();
             }
         }
@@ -250,10 +248,10 @@ impl Pair {
         })
     }
 
-    fn write_on_one_node(&mut self, at: usize, keys: impl Iterator<Item = u32>) {
+    fn write_on_one_node(&mut self, index: usize, keys: impl Iterator<Item = u32>) {
         for key in keys.map(key) {
-            let newer = next_record(Some(self.peers[at].record(&self.common, &key)));
-            self.peers[at].replace(&self.common, key, newer);
+            let newer = next_record(Some(self.peers[index].record(&self.common, &key)));
+            self.peers[index].replace(&self.common, key, newer);
         }
     }
 }
@@ -289,7 +287,7 @@ fn expected_hashes() -> f64 {
 #[ignore = "second tier: slow"]
 fn the_cost_of_a_hundred_differences_matches_the_theory_and_equal_trees_cost_their_roots() {
     let mut pair = Pair::new();
-    // Wait until both nodes take part. No key differs yet.
+    // Wait until both nodes are serving. No key differs yet.
     pair.compare_everything();
     let rounds = 8;
     let mut hashes = 0;
@@ -306,7 +304,7 @@ fn the_cost_of_a_hundred_differences_matches_the_theory_and_equal_trees_cost_the
             "{traffic:?}"
         );
         for key in (from..from + DIFFERING).map(key) {
-            let [one, other] = [0, 1].map(|at| pair.peers[at].record(&pair.common, &key).siblings.digest());
+            let [one, other] = [0, 1].map(|index| pair.peers[index].record(&pair.common, &key).siblings.digest());
             assert_eq!(one, other, "{key}");
         }
         let again = pair.compare_everything();
@@ -321,6 +319,6 @@ fn the_cost_of_a_hundred_differences_matches_the_theory_and_equal_trees_cost_the
     let expected_hashes = expected_hashes();
     assert!(
         (mean / expected_hashes - 1.0).abs() < 0.02,
-        "{mean} hashes, where theory says {expected_hashes}"
+        "{mean} hashes, but theory predicts {expected_hashes}"
     );
 }

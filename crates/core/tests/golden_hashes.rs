@@ -1,8 +1,6 @@
-//! Fixes the hashes that nodes send to each other or keep on their disks. The values are those of release 91872ac.
+//! Golden values for the hashes that nodes exchange or store on disk, taken from release 91872ac.
 //!
-//! Most of them rest on `std::hash::Hash`, so a new field, another order of fields or variants, or another compiler can
-//! change them. Nodes of two releases would then never agree. Never change a value here: hash a new field only if it is
-//! not empty, as `Cluster` does.
+//! Most of them depend on `std::hash::Hash`, so a new field, a different order of fields or variants, or a different compiler can change them. Nodes of two releases would then never agree. Never change a value here: hash a new field only if it is non-empty, as `Cluster` does.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -32,9 +30,9 @@ fn assert_hashes<const COUNT: usize>(hashes: [u128; COUNT], golden: [&str; COUNT
     assert_eq!(hashes.map(|hash| format!("{hash:x}")), golden);
 }
 
-/// The homes are listed, because a later release may choose others.
+/// Lists the homes explicitly, because a later release may choose different ones.
 fn homes(first: usize) -> Vec<NodeId> {
-    (0..16).map(|at| FOUNDERS[(first + at / 2 + at % 2) % 3]).collect()
+    (0..16).map(|index| FOUNDERS[(first + index / 2 + index % 2) % 3]).collect()
 }
 
 fn ring() -> Ring {
@@ -190,10 +188,10 @@ fn properties_types_and_metadata_have_the_digests_of_earlier_releases() {
             Props { datatype, hll_precision: Some(12), write_once: Some(false), others, ..Props::default() };
         cluster.types.entry(vec![name]).or_default().props = Register { count: 2, by: NodeId(2), value };
     }
-    cluster.activate_type(b"a").expect("it exists");
+    cluster.activate_type(b"a").expect("the type exists");
     let with_types = cluster.digest().0;
     let entries = vec![(b"user".to_vec(), Some(MetadataValue(b"alice".to_vec())))];
-    cluster.set_metadata(NodeId(3), entries).expect("it is small");
+    cluster.set_metadata(NodeId(3), entries).expect("the entry is within the limits");
     assert_hashes(
         [with_props, with_types, cluster.digest().0],
         [

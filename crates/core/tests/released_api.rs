@@ -1,4 +1,4 @@
-//! Drives a node as a program for an earlier release does: with the frozen types, and with a store of its own.
+//! Tests that drive a node as a program written for an older release would: with the frozen types and a custom store.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hash;
@@ -127,7 +127,7 @@ fn tombstone() -> Record {
 }
 
 #[test]
-fn a_store_of_a_program_keeps_stamps() {
+fn a_custom_store_keeps_retention_timestamps() {
     let stamp = Stamp::new(tombstone().siblings.digest(), 7, WallTime(80), Duration::from_micros(10));
     let update = Update::from_open(internal::Update::Stamp { stamp, valid_from: 1 }).unwrap();
     assert!(update.is_stamp() && matches!(update, Update::Merge { .. }));

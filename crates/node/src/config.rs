@@ -609,7 +609,7 @@ mod tests {
                 "w: invalid value: string \"some\", expected an integer",
             ),
             (GOOD.replace("n = 1", "n = 300"), "n: invalid value: integer `300`, expected u8"),
-            (GOOD.replace("n = 1", "n = 2"), "n = 2: allowed are 1..=1"),
+            (GOOD.replace("n = 1", "n = 2"), "n = 2: must be in 1..=1"),
             (
                 GOOD.replace("n = 1", "pb = \"127.0.0.1:8098\"\nn = 1"),
                 "pb: 127.0.0.1:8098 is already used by http; choose another address",
@@ -620,7 +620,7 @@ mod tests {
             ),
             (
                 GOOD.replace("n = 1", "background_rate_min = 9\nbackground_rate_max = 8\nn = 1"),
-                "background_rate_min = 9: allowed are 1..=8 (background_rate_max)",
+                "background_rate_min = 9: must be in 1..=8 (background_rate_max)",
             ),
             (
                 GOOD.replace("n = 1", "background_rate_max = 0\nn = 1"),
@@ -644,7 +644,7 @@ mod tests {
             (GOOD.replace("data = \"data\"", ""), "missing field `data`"),
             (
                 GOOD.replace("n = 1", "partitions = 100\nn = 1"),
-                "partitions: 100; allowed: a power of two from 8 to 65536",
+                "partitions: 100; must be a power of two from 8 to 65536",
             ),
             (
                 GOOD.replace("n = 1", "body_bytes_max = 0\nn = 1"),

@@ -26,7 +26,7 @@ const KNOWN_DIFFERENCES: [(&str, &str, Result<u8, &str>); 7] = [
     (
         "set props r=9",
         "set bucket with `r` or `w` above `n_val`",
-        Err("Invalid bucket properties: [{r,\"r = 9: allowed are 1..=3 (n_val), one, quorum, all\"}]"),
+        Err("Invalid bucket properties: [{r,\"r = 9: must be in 1..=3 (n_val), or one, quorum or all\"}]"),
     ),
     ("dt gset rb", "`return_body` of a change of a gset", Ok(code::DT_UPDATE_RESP)),
     ("preflist bad type", "preflist of an unknown bucket type", Ok(code::GET_BUCKET_KEY_PREFLIST_RESP)),

@@ -110,7 +110,7 @@ fn an_invalid_configuration_is_reported_in_one_line_with_file_setting_and_allowe
     std::fs::write(node.config(), good.replace("partitions", "partition")).expect("written");
     assert_contains_all(&start_error(&node), &[&file, "partition", "unknown field", "`partitions`"]);
     std::fs::write(node.config(), good.replace("n = 1", "n = 2")).expect("written");
-    assert_contains_all(&start_error(&node), &[&file, "n = 2", "allowed are 1..=1"]);
+    assert_contains_all(&start_error(&node), &[&file, "n = 2", "must be in 1..=1"]);
     std::fs::remove_file(node.config()).expect("removed");
     assert_contains_all(&start_error(&node), &[&file, "cannot be read"]);
 }

@@ -1,4 +1,4 @@
-//! Answers the questions of nodes that lead an exchange.
+//! The responding side of an anti-entropy exchange.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -15,12 +15,12 @@ use crate::ring::Partition;
 use crate::storage::StorageError;
 use crate::version::Digest;
 
-/// The server needs no state, because each question contains everything for its answer.
+/// Stateless, because each request carries everything needed to answer it.
 #[derive(Debug)]
 pub(crate) struct ExchangeServer;
 
 impl ExchangeServer {
-    /// Asks the store for its side of the comparison. A question that this node cannot answer gets no reply.
+    /// Asks the store for its side of the comparison. A request that this node cannot serve gets no reply.
     pub fn on_question(cx: &mut Cx, from: NodeId, question: AntiEntropyMessage) {
         let ring = &cx.env.cluster.ring;
         let can_read = |partition: Partition| {

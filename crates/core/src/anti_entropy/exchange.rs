@@ -1,23 +1,16 @@
-//! In an exchange, two homes compare one partition, and repair the differences.
+//! Anti-entropy exchanges, in which two homes compare one partition and repair the differences.
 //!
-//! The node with the lower id leads. An exchange has three steps:
+//! The node with the lower ID leads. An exchange has three steps:
 //!
-//! 1. *Compare.* The leader sends the hashes of tree nodes, level by level. The peer replies with the nodes that
-//!    differ, and the leader goes on with their children.
-//! 2. *List.* For a few of the differing leaves at a time, the leader sends the keys that it stores in them. The peer
-//!    replies with the keys that differ, including those that only the peer has.
-//! 3. *Repair.* For each of these keys, the leader sends its own state to the peer, and reads the state of the peer.
-//!    It uses the normal messages for replica reads and writes.
+//! 1. *Compare.* The leader sends the hashes of tree nodes, level by level. The peer replies with the nodes that differ, and the leader descends into their children.
+//! 2. *List.* The leader sends the keys that it stores in the differing leaves, a few leaves at a time. The peer replies with the keys that differ, including those that only the peer has.
+//! 3. *Repair.* For each of these keys, the leader sends its own state to the peer and reads the peer's, using ordinary replica reads and writes.
 //!
 //! The peer keeps no state.
 //!
-//! A node also uses exchanges to *fetch* a partition that it lacks: a new home during a ring change, or a home that
-//! lost its disk. That node always leads, whatever its id, and exchanges the partition with every other home in turn.
-//! Fetched records are on its disk, so after a crash only the comparison must be repeated.
+//! Exchanges are also how a node *fetches* a partition that it lacks, because it is a new home during a ring change or has lost its disk. The fetching node always leads, regardless of its ID, and runs an exchange with every other home in turn. Fetched records are persisted, so only the comparison has to be repeated after a crash.
 //!
-//! Before each step, the leader asks whether the [background budget](crate::background) allows it, and waits if it
-//! does not. The peer never makes the leader wait. The work that the peer does is subtracted from the budget for its
-//! own background work.
+//! Before each step, the leader waits until the [background budget](crate::background) admits it. The peer never delays the leader, but charges the work to its own background budget.
 
 #[cfg(test)]
 mod tests;
@@ -48,29 +41,26 @@ pub const LEAVES_PER_STEP: usize = 256;
 /// The maximum number of tree nodes whose hashes are compared in one message.
 pub const NODES_PER_STEP: usize = 256;
 const REPAIRS_PER_STEP: usize = 64;
-/// The target for the total size of the values in one repair step, in bytes. Larger steps could fill the queue of
-/// messages to a peer, which would then drop the messages of client requests.
+/// The target total size of the values in one repair step. Larger steps could overflow the send queue to the peer, which would then drop messages that belong to client requests.
 const REPAIR_BYTES: u64 = 4 << 20;
-/// The number of keys that the lists of both nodes should contain together. The first list of an exchange shows how many
-/// leaves that takes. A store refuses to list more than 65,536 keys at once, and then the exchange could never end.
+/// The target number of keys in both nodes' lists combined. The first list of an exchange shows how many leaves that corresponds to. A store refuses to list more than 65,536 keys at once, and an exchange that asked for more could never finish.
 const KEYS_PER_LIST: usize = 1_024;
-/// The time for a repair doubles at most this often: up to ten minutes with the default timeout.
+/// How many times the repair timeout may double. With the default timeout, that allows about ten minutes.
 const DOUBLINGS_MAX: u32 = 7;
 
-/// The exchanges that this node leads. It runs one at a time.
+/// The exchanges that this node leads, one at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Exchanges {
     pub schedule: Schedule,
     running: Option<Exchange>,
     timer: Option<Instant>,
-    /// The number of keys that were repaired together the last time, and the size of their values.
+    /// The number of keys in the last repair step, and the total size of their values.
     last_repair: (usize, u64),
-    /// The number of exchanges in a row whose repair of this partition with this peer got nowhere in time. The records may be large
-    /// and the link slow, so each of them doubles the time for the next.
+    /// The number of consecutive exchanges, per partition and peer, whose repair step timed out without progress. The records may be large and the link slow, so each one doubles the timeout of the next.
     slow_repairs: BTreeMap<(Partition, NodeId), u32>,
-    /// The number of differing keys that the exchanges have found since the start.
+    /// The number of differing keys found since the node started.
     pub keys_repaired: u64,
-    /// The number of records that the fetches have stored since the start.
+    /// The number of records stored by fetches since the node started.
     pub records_fetched: u64,
 }
 
@@ -80,26 +70,25 @@ struct Exchange {
     peer: NodeId,
     partition: Partition,
     purpose: Purpose,
-    /// The question that the peer has not answered yet. Only a reply to this question counts, and only once. If a
-    /// repeated reply were taken for the reply to a later question, the exchange would miss differences.
+    /// The outstanding request to the peer. Only a reply to this request is accepted, and only once: mistaking a duplicate for the reply to a later request would make the exchange miss differences.
     open_question: Option<OpId>,
-    /// Some key could not be read or written, so the node may still lack data of the partition.
+    /// Whether some key could not be read or written, so that the node may still lack data of the partition.
     is_incomplete: bool,
-    /// This is true once a fetch has reached its last step: it waits until all that it has compared is durable.
+    /// Whether a fetch has reached its last step, waiting until everything it has compared is durable.
     has_awaited_sync: bool,
     nodes_sent: Vec<TreeNode>,
-    /// The tree nodes that remain to be compared, the next ones last, so that the search goes down the tree first.
+    /// A stack of the tree nodes still to be compared, so that the search is depth-first.
     nodes_left: Vec<TreeNode>,
-    /// The differing leaves whose keys are not compared yet.
+    /// The differing leaves whose keys have not been compared yet.
     leaves_left: VecDeque<Leaf>,
     leaves_per_step: usize,
     /// The number of leaves in the last list, and of this node's keys in them.
     last_list: (usize, usize),
     repairs: Repairs,
-    /// The next step and its number of items, if it has to wait for the background budget.
+    /// The next step and its batch size, while it is waiting for the background budget.
     throttled: Option<(Step, usize)>,
     last_step: Option<LastStep>,
-    /// The number of further timeouts that the present step may take.
+    /// How many more times the current step's timeout may be extended.
     extensions: u32,
 }
 
@@ -125,7 +114,7 @@ struct Repairs {
 }
 
 impl Repairs {
-    /// Checks whether no request is in flight. There can still be keys whose repair has not begun.
+    /// Returns `true` if no request is in flight. Some keys may still be waiting for their repair to start.
     fn is_idle(&self) -> bool {
         self.reads.is_empty()
             && self.writes.is_empty()
@@ -135,7 +124,7 @@ impl Repairs {
 }
 
 impl Exchanges {
-    /// Abandons the current exchange, and makes a new schedule for the current ring.
+    /// Abandons the current exchange and rebuilds the schedule for the new ring.
     pub fn on_ring_changed(&mut self, cx: &mut Cx) {
         self.stop(cx);
         self.schedule.on_ring_changed(cx);
@@ -163,9 +152,7 @@ impl Exchanges {
         })
     }
 
-    /// Starts the next exchange, or continues a throttled one. If an exchange is still waiting for a reply, it has
-    /// timed out and is abandoned. The peer is not suspected because of the timeout: a live peer does not reply either
-    /// if its store cannot answer.
+    /// Starts the next exchange, or resumes a throttled one. An exchange that is still waiting for a reply has timed out and is abandoned. The timeout does not make the peer a suspect, because a live peer also stays silent if its store cannot answer.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         self.timer = None;
         if let Some((step, batch)) = self.running.as_mut().and_then(|exchange| exchange.throttled.take()) {
@@ -208,7 +195,7 @@ impl Exchanges {
         self.start_step(cx, Step::Compare);
     }
 
-    /// Handles the store's hashes of the compared tree nodes: asks the peer which of them differ.
+    /// Sends the store's hashes to the peer, asking which of them differ.
     pub fn on_hashes(&mut self, cx: &mut Cx, op: OpId, result: Result<Vec<TreeHash>, StorageError>) {
         let Some(exchange) = self.exchange(op) else { return };
         let Ok(hashes) = result else { return self.abandon(cx) };
@@ -228,7 +215,7 @@ impl Exchanges {
         self.start_step(cx, step);
     }
 
-    /// Handles the store's keys of some leaves: asks the peer which keys differ.
+    /// Sends the store's keys in `leaves` to the peer, asking which of them differ.
     pub fn on_keys(
         &mut self,
         cx: &mut Cx,
@@ -247,7 +234,7 @@ impl Exchanges {
     pub fn on_keys_differ(&mut self, cx: &mut Cx, from: NodeId, op: OpId, keys: Vec<Key>) {
         let ring = cx.env.cluster.ring.clone();
         let Some(exchange) = self.take_answered(from, op) else { return };
-        // The peer has no other keys in these leaves than those that differ and some of those that this node has.
+        // Each of the peer's keys in these leaves either differs or is also one of ours.
         let (leaves, own_keys) = exchange.last_list;
         let keys_max = (own_keys + keys.len()).max(1);
         exchange.leaves_per_step = (leaves * KEYS_PER_LIST / keys_max).clamp(1, LEAVES_PER_STEP);
@@ -257,7 +244,7 @@ impl Exchanges {
         self.continue_if_repaired(cx);
     }
 
-    /// Repairs the next few keys: reads each of them from this node's disk, to send it to the peer, and from the peer.
+    /// Repairs the next `batch` keys, reading each one both locally (to send it to the peer) and from the peer.
     fn repair(&mut self, cx: &mut Cx, batch: usize) {
         let Some(exchange) = &mut self.running else { return };
         let op = exchange.op;
@@ -305,8 +292,7 @@ impl Exchanges {
                 self.last_repair.1 += siblings.value_bytes();
                 cx.merge(key, siblings, None, Waiter::ExchangeMerge { op: exchange.op });
             }
-            // The peer is recovering too. This does not make the exchange incomplete: otherwise, two homes that lost
-            // their disks would wait for each other.
+            // The peer is recovering too. This must not make the exchange incomplete, or two homes that lost their disks would wait for each other.
             Err(ReplicaError::Recovering) => {}
             Err(_) => exchange.is_incomplete = true,
         }
@@ -344,15 +330,14 @@ impl Exchanges {
         self.running.as_mut().filter(|exchange| exchange.op == op)
     }
 
-    /// Returns the current exchange if `peer` has answered its open question, and marks the question as answered.
+    /// Returns the current exchange if `question` is its outstanding request to `peer`, and marks the request as answered.
     fn take_answered(&mut self, peer: NodeId, question: OpId) -> Option<&mut Exchange> {
         let exchange = self.running.as_mut().filter(|exchange| exchange.peer == peer)?;
         exchange.open_question.take_if(|open| *open == question)?;
         Some(exchange)
     }
 
-    /// Starts `step` with as many items as the background budget allows, or waits if the budget is used up. It finishes
-    /// the exchange if there is nothing left to do.
+    /// Starts `step` with as many items as the background budget allows, or waits if the budget is exhausted. Finishes the exchange if nothing is left to do.
     fn start_step(&mut self, cx: &mut Cx, step: Step) {
         let repairs_max = self.repairs_max();
         let Some(exchange) = &mut self.running else { return };
@@ -394,11 +379,11 @@ impl Exchanges {
         }
     }
 
-    /// Returns the number of keys to repair together, if their values are as large as those of the last repair.
+    /// Returns the batch size for the next repair step, assuming values as large as in the last one.
     fn repairs_max(&self) -> usize {
         let (keys, bytes) = self.last_repair;
-        let fitting = keys as u64 * REPAIR_BYTES / bytes.max(1);
-        usize::try_from(fitting).unwrap_or(usize::MAX).clamp(1, REPAIRS_PER_STEP)
+        let keys_that_fit = keys as u64 * REPAIR_BYTES / bytes.max(1);
+        usize::try_from(keys_that_fit).unwrap_or(usize::MAX).clamp(1, REPAIRS_PER_STEP)
     }
 
     fn continue_if_repaired(&mut self, cx: &mut Cx) {
@@ -420,7 +405,7 @@ impl Exchanges {
 
     fn finish(&mut self, cx: &mut Cx) {
         if let Some(exchange) = &mut self.running {
-            // A record that was found equal may have come with a put, and a crash would still take it away.
+            // A record that compared equal may come from a put that is not yet synced, and could still be lost in a crash.
             if exchange.purpose != Purpose::Compare
                 && !core::mem::replace(&mut exchange.has_awaited_sync, true)
                 && !cx.has(Flaw::FetchCountsUnsynced)

@@ -1,5 +1,4 @@
-//! Decides which exchange is next: first the partitions that this node must fetch, then the pairs of homes that it
-//! leads. This module also decides when this node has fetched a lost partition, and may vote on its keys again.
+//! The order of exchanges: first the partitions that this node must fetch, then the pairs of homes that it leads. Also tracks when a lost partition is fully fetched, so that the node counts towards quorums for its keys again.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -10,16 +9,16 @@ use crate::id::NodeId;
 use crate::internal::Event;
 use crate::ring::{Partition, Phase};
 
-/// The delay between two exchanges while this node must fetch partitions.
+/// The delay between exchanges while this node has partitions to fetch.
 const FETCH_DELAY: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// Two homes compare their data. This is repeated for ever.
+    /// Routine comparison of two homes' data, repeated indefinitely.
     Compare,
-    /// This node fetches the data that was on its lost disk. This is done once.
+    /// A one-time fetch of the data that was on this node's lost disk.
     Recover,
-    /// This node fetches a partition of which it is a new home. This is done once.
+    /// A one-time fetch of a partition for which this node is a new home.
     Receive,
 }
 
@@ -32,21 +31,20 @@ struct Fetch {
 
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
-    /// The partitions that this node compares as the leader, each with the other home. The first pair is next.
+    /// The comparisons that this node leads, as a partition and the other home. The first pair is next.
     pairs: VecDeque<(Partition, NodeId)>,
     /// The partitions that this node must fetch. The first one whose peer is available is next.
     fetches: VecDeque<Fetch>,
-    /// The partitions of which this node is a new home, and which it has not fetched completely.
+    /// The partitions for which this node is a new home, and which are not fully fetched.
     receiving: BTreeSet<Partition>,
-    /// The partitions that this node has fetched completely as a new home, and has not reported to membership yet.
+    /// The partitions that this node has fully fetched as a new home, but not yet reported to membership.
     pub received: Vec<Partition>,
 }
 
 impl Schedule {
-    /// Makes a new schedule for the current ring. Another member may have switched to [`Phase::Switching`] before this
-    /// node had fetched everything. This happens if that member did not know of a bucket with fewer homes, or if its
-    /// release does not wait for homes that move up in the preference list. Gets then ask this node too early, so it
-    /// must recover the missing partitions as if it had lost its disk.
+    /// Rebuilds the schedule for the current ring.
+    ///
+    /// Another member may have advanced to [`Phase::Switching`] before this node had fetched everything, either because it was unaware of a bucket with fewer homes, or because its release does not wait for homes that move up in the preference list. Gets then reach this node too early, so it must recover the missing partitions as if it had lost its disk.
     pub fn on_ring_changed(&mut self, cx: &mut Cx) {
         let me = cx.me();
         let n = cx.n();
@@ -75,7 +73,7 @@ impl Schedule {
         receiving.into_iter().for_each(|partition| self.finish_partition_if_fetched(cx, partition));
     }
 
-    /// Stops fetching from nodes that have left the cluster. The other homes have the same data, or nobody has it.
+    /// Stops fetching from nodes that have left the cluster. Either the other homes have the same data, or no node does.
     pub fn on_members_changed(&mut self, cx: &mut Cx) {
         let is_gone = |fetch: &Fetch| cx.env.cluster.is_gone(fetch.peer);
         let (gone, left): (Vec<Fetch>, _) = core::mem::take(&mut self.fetches).into_iter().partition(is_gone);
@@ -118,16 +116,14 @@ impl Schedule {
         if !cx.storage_has_room_for_values() {
             return None;
         }
-        let at = self.next_fetch_index(cx)?;
-        let fetch = self.fetches.remove(at)?;
-        // The fetch stays in the queue until it is done, but the others come first.
+        let index = self.next_fetch_index(cx)?;
+        let fetch = self.fetches.remove(index)?;
+        // The fetch stays queued until it completes, but moves behind the others.
         self.fetches.push_back(fetch);
         Some((fetch.partition, fetch.peer, fetch.purpose))
     }
 
-    /// Returns the index of the next fetch that can start. A new home must wait until all members send it their writes.
-    /// Recovery of a lost disk must not wait for that: a member whose disk is an old copy learns of no ring change
-    /// before the other members have recovered.
+    /// Returns the index of the next fetch that can start. A new home must wait until all members are sending it their writes. Recovery of a lost disk must not wait for that, because a member running on a stale disk does not learn of ring changes until the other members have recovered.
     fn next_fetch_index(&self, cx: &Cx) -> Option<usize> {
         if self.fetches.is_empty() {
             return None;
@@ -157,7 +153,7 @@ impl Schedule {
         self.finish_partition_if_fetched(cx, partition);
     }
 
-    /// Reports `partition` as complete if it was fetched from all peers. This node is then a home like any other.
+    /// Reports `partition` as complete once it has been fetched from all peers. From then on this node is an ordinary home.
     fn finish_partition_if_fetched(&mut self, cx: &mut Cx, partition: Partition) {
         let is_open = |purpose| {
             self.fetches.iter().any(|fetch| (fetch.partition, fetch.purpose) == (partition, purpose))

@@ -1,12 +1,10 @@
-//! Defines the Merkle tree of one partition. It has four levels below the root, and each inner node has 16 children, so
-//! there are 65,536 leaves.
+//! The Merkle tree of one partition: four levels below the root with a fan-out of 16, which makes 65,536 leaves.
 //!
 //! Each leaf covers an equal range of the partition's tokens. The hash of a leaf is the XOR of the hashes of its
 //! keys, and the hash of an inner node is the XOR of its leaves. A change to one key therefore changes only one
 //! stored hash, the order of changes does not matter, and an empty tree needs no memory.
 //!
-//! Only the hashes of leaves are stored. The hash of an inner node is needed only once per exchange, and is then
-//! computed from the leaves.
+//! Only leaf hashes are stored. The hash of an inner node is needed once per exchange, and is computed from the leaves on demand.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -23,15 +21,15 @@ const FAN_OUT: u32 = 16;
 /// The number of levels below the root. The nodes of the last level are the leaves.
 const DEPTH: u8 = 4;
 
-/// An empty subtree has the hash 0.
+/// The hash of a subtree, or 0 if the subtree is empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct TreeHash(pub u128);
 
-/// The number of a leaf, from 0 in the order of tokens.
+/// The index of a leaf, in token order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Leaf(pub u16);
 
-/// Identifies a node of the tree by its level (the root has level 0) and its index in that level.
+/// A tree node, identified by its level (0 for the root) and its index within that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TreeNode {
     level: u8,
@@ -117,7 +115,7 @@ impl MerkleTree {
     }
 }
 
-/// Hashes the states of one key. The hashed bytes are the names of the key, followed by the digest of the state.
+/// Hashes the states of one key. The input is the bucket type, bucket and key, followed by the digest of the state.
 struct KeyHash {
     bytes: CanonicalBytes,
     names_len: usize,
@@ -130,7 +128,7 @@ impl KeyHash {
         Self { names_len: bytes.as_slice().len(), bytes }
     }
 
-    /// Returns the hash of the key with these versions. Without versions, it is 0, as if the key did not exist.
+    /// Returns the hash of the key with these versions, or 0 if there are none, as if the key did not exist.
     fn of(&mut self, siblings: &Siblings) -> u128 {
         if siblings.is_empty() {
             return 0;
@@ -171,8 +169,7 @@ mod tests {
         Key::new(b"b", format!("{name}").as_bytes())
     }
 
-    /// Compares two trees like an exchange does. It returns the number of hashes that one side sends, and the leaves
-    /// that differ.
+    /// Compares two trees as an exchange does. Returns the number of hashes that one side sends, and the leaves that differ.
     fn compare(ours: &MerkleTree, theirs: &MerkleTree) -> (usize, BTreeSet<u16>) {
         let mut sent = 1;
         let mut differing = BTreeSet::new();
@@ -215,8 +212,8 @@ mod tests {
                 let leaf = Leaf::of(Token(token), partitions);
     let partition = Token(token).partition(partitions);
                 let (first, last) = leaf.tokens(partition, partitions);
-                let at = |token: Token| (Leaf::of(token, partitions), token.partition(partitions));
-                (first..=last).contains(&Token(token)) && at(first) == (leaf, partition) && at(last) == (leaf, partition)
+                let locate = |token: Token| (Leaf::of(token, partitions), token.partition(partitions));
+                (first..=last).contains(&Token(token)) && locate(first) == (leaf, partition) && locate(last) == (leaf, partition)
             }
 
             fn a_comparison_finds_exactly_the_leaves_with_different_keys(common: Vec<u8>, differing: BTreeSet<u8>) -> bool {

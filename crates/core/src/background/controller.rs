@@ -1,19 +1,19 @@
-//! Implements the rule of the feedback loop: additive increase, multiplicative decrease. This module has no state.
+//! The stateless rule of the feedback loop: additive increase, multiplicative decrease.
 
 use core::time::Duration;
 
 /// The number of decisions that raise the rate from the floor to the ceiling.
 pub(super) const STEPS: u32 = 60;
-/// With fewer accesses, the percentile means too little to lower the rate.
+/// The minimum sample size for the percentile to justify lowering the rate.
 const ACCESSES_MIN: u64 = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limits {
-    /// The loop keeps the 99th percentile of foreground latencies below this target.
+    /// The target for the 99th percentile of foreground latencies.
     pub target: Duration,
-    /// The lowest rate, in records per second. It must be positive.
+    /// The lowest rate, in records per second. Must be positive.
     pub floor: u32,
-    /// The highest rate, in records per second. It must be at least the floor.
+    /// The highest rate, in records per second. Must be at least `floor`.
     pub ceiling: u32,
 }
 
@@ -29,9 +29,7 @@ impl LatencySummary {
     }
 }
 
-/// Returns the rate for the next interval. It is half of `rate` if foreground accesses are too slow. It is one step
-/// higher if they are clearly fast enough, or if there are none. In between, it stays as it is, so that it does not
-/// oscillate around the target.
+/// Returns the rate for the next interval: halved if foreground accesses are too slow, and one step higher if they are comfortably fast or there are none. In between, the rate is unchanged, so that it does not oscillate around the target.
 pub(super) fn next_rate(rate: u32, summary: LatencySummary, limits: Limits) -> u32 {
     let Limits { target, floor, ceiling } = limits;
     let step = (ceiling.saturating_sub(floor)).div_ceil(STEPS);

@@ -1,5 +1,4 @@
-//! Keeps a log-linear histogram of latencies over a trailing window. It uses whole numbers and a fixed amount of
-//! memory.
+//! A log-linear histogram of latencies over a trailing window, using only integers and bounded memory.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -7,9 +6,9 @@ use core::time::Duration;
 
 use crate::time::Instant;
 
-/// The window consists of this many parts. Latencies expire one part at a time.
+/// The number of sub-windows in the window. Latencies expire one sub-window at a time.
 const SUB_WINDOWS: u64 = 12;
-/// The number of buckets for each power of two. The histogram therefore knows a latency to within an eighth.
+/// The number of buckets per power of two, which gives a resolution of one eighth.
 const LINEAR: u64 = 1 << LINEAR_BITS;
 const LINEAR_BITS: u32 = 3;
 /// The highest power of two with its own buckets. The last bucket also counts all latencies of 2^31 us (36 minutes) or
@@ -23,7 +22,7 @@ type Counts = Box<[u32; BUCKETS]>;
 #[derive(Debug)]
 pub(super) struct Latencies {
     sub_window_ns: u64,
-    /// The number of each sub-window that has latencies, and its counters. The oldest comes first.
+    /// The sequence number and counters of each non-empty sub-window, oldest first.
     recent: VecDeque<(u64, Counts)>,
     total: Counts,
     count: u64,
@@ -75,13 +74,12 @@ impl Latencies {
         self.count
     }
 
-    /// Returns the quantile `part / whole` of the recorded latencies, rounded up by at most an eighth. It returns zero
-    /// if there are no latencies.
+    /// Returns the quantile `part / whole` of the recorded latencies, rounded up by at most an eighth, or zero if there are none.
     pub fn quantile(&self, part: u64, whole: u64) -> Duration {
         if self.count == 0 {
             return Duration::ZERO;
         }
-        // High quantiles are the usual ones, so the search begins at the longest latencies.
+        // Callers usually want high quantiles, so search from the longest latencies down.
         let above_max = self.count.saturating_sub((self.count * part).div_ceil(whole).max(1));
         let mut above = 0;
         for (power, counts) in self.total.as_chunks::<{ LINEAR as usize }>().0.iter().enumerate().rev() {
@@ -99,8 +97,7 @@ impl Latencies {
     }
 }
 
-/// Returns the bucket of a latency. Each latency below [`LINEAR`] has its own bucket. Above, there are [`LINEAR`]
-/// buckets for each power of two.
+/// Returns the bucket of a latency. Each latency below [`LINEAR`] has its own bucket. Above that, there are [`LINEAR`] buckets per power of two.
 fn bucket(us: u64) -> usize {
     if us < LINEAR {
         return us as usize;

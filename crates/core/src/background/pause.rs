@@ -1,27 +1,24 @@
-//! Decides how long background work pauses between two steps.
+//! Pauses between the steps of background work.
 //!
-//! A rate in records per second cannot fit every machine, and the feedback loop reacts only when clients wait very long. The
-//! duration of a step shows how fast and how busy the nodes are at that moment. So a pause in proportion to it leaves clients
-//! most of the time on any machine. It also works on a new node, which coordinates no requests and so has no latencies.
+//! No rate in records per second suits every machine, and the feedback loop reacts only once clients are waiting very long. The duration of a step, however, reflects how fast and how busy the nodes are right now, so a proportional pause leaves most of the time to clients on any machine. It also works on a joining node, which coordinates no requests and so has no latencies to measure.
 
 use core::time::Duration;
 
 use crate::time::Instant;
 
-/// A longer step has mostly waited for a network or a timeout, so a longer pause would not help clients.
+/// A step that would warrant a longer pause has mostly waited for the network or a timeout, so pausing longer would not help clients.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// The last step of an exchange, or of a pass of handoff or hint delivery.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastStep {
-    /// The time at which the step before it ended.
+    /// When this step asked for admission, which is when the previous one ended.
     pub admitted: Instant,
     pub began: Instant,
 }
 
 impl LastStep {
-    /// Returns the pause after this step, which ends `now`. The step and its pause together take no longer than
-    /// `period_max`, unless the step alone does.
+    /// Returns the pause after this step, which ends at `now`. Step and pause together take no longer than `period_max`, unless the step alone does.
     pub(super) fn pause(self, now: Instant, factor: u32, period_max: Duration) -> Duration {
         let took = now.since(self.began);
         took.saturating_mul(factor).min(period_max.saturating_sub(took)).min(PAUSE_MAX)

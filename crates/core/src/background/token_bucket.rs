@@ -1,22 +1,19 @@
-//! Limits the rate of background work, with whole numbers only.
+//! An integer token bucket that limits the rate of background work.
 //!
-//! Work takes its tokens when it asks for them, even if it has to wait until they are earned. All work therefore gets its
-//! turn in the order of the requests. If it asked again after each wait, work that needs few tokens or asks more often
-//! would take them first, and hints could wait for ever.
+//! Work reserves its tokens when it asks for them, even if it then has to wait for them to accrue, so it is served in request order. If it asked again after each wait, work that needs few tokens or polls more often would get them first, and hints could starve.
 
 use super::Admission;
 use crate::time::Instant;
 
-/// With a billion tokens per record, a rate per second is exact in every nanosecond.
+/// With a billion tokens per record, any rate per second is a whole number of tokens per nanosecond.
 const TOKENS_PER_RECORD: i64 = 1_000_000_000;
-/// A batch is the work of one second, divided by this number. Small batches limit the bursts that foreground requests
-/// have to wait for.
+/// A batch is one second's worth of work divided by this. Small batches limit the bursts that foreground requests queue behind.
 const BATCHES_PER_SECOND: u32 = 50;
 const CAPACITY_BATCHES: u32 = 5;
 
 #[derive(Debug)]
 pub(super) struct TokenBucket {
-    /// The number of tokens. A negative balance means that work was done or promised in advance, and new work has to wait.
+    /// The number of tokens. Negative if work was done or admitted on credit, in which case new work has to wait.
     balance: i64,
     filled_at: Instant,
 }
@@ -33,9 +30,7 @@ impl TokenBucket {
         self.balance = self.balance.saturating_add(earned).min(capacity(rate));
     }
 
-    /// Takes the tokens for `least` to `most` records, but for no more than one batch unless `least` requires it. If
-    /// there are too few tokens, the work may start when there will be enough. Work of more than one batch needs only
-    /// the tokens of a full batch to start. Later work has to wait until the remaining tokens are earned.
+    /// Takes the tokens for `least` to `most` records, capped at one batch unless `least` is larger. If there are too few tokens, the work is scheduled for when there will be enough. Work larger than a batch needs only one batch of tokens to start, and later work waits for the rest to accrue.
     pub fn take(&mut self, now: Instant, rate: u32, least: u32, most: u32) -> Admission {
         let records = most.min(batch(rate)).max(least).max(1);
         let needed = tokens(records.min(batch(rate)));
@@ -44,8 +39,7 @@ impl TokenBucket {
         Admission { records, at: Instant(now.0.saturating_add(missing.div_ceil(u64::from(rate)))) }
     }
 
-    /// Takes the tokens for work that was not admitted before. The debt never exceeds the capacity of the bucket, so
-    /// that the work that peers request cannot stop the background work of this node.
+    /// Takes the tokens for work that bypassed admission. The resulting debt is capped at the bucket's capacity, so that requests from peers cannot starve this node's own background work.
     pub fn charge(&mut self, rate: u32, cost: u32) {
         let floor = self.balance.min(-capacity(rate));
         self.balance = self.balance.saturating_sub(tokens(cost)).max(floor);
@@ -69,8 +63,7 @@ mod tests {
     use super::*;
     use alloc::vec::Vec;
 
-    /// For any sequence of requests, work starts in the order of its requests. Before any of it starts, all earlier work
-    /// was earned by the rate or by the full bucket at the beginning.
+    /// For any sequence of requests, work starts in request order, and only once all earlier work is covered by the rate or by the initially full bucket.
     #[test]
     fn work_starts_in_order_and_not_before_it_is_earned() {
         fn law(rate: u32, requests: Vec<(u32, u32)>) -> bool {
@@ -100,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn large_work_starts_at_once_and_later_work_waits_for_it() {
+    fn large_work_starts_immediately_and_later_work_waits_for_it() {
         let mut bucket = TokenBucket::full(100);
         assert_eq!(bucket.take(Instant(0), 100, 64, 64), Admission { records: 64, at: Instant(0) });
         // The bucket had 10 tokens. The other 54 and two more are earned within 560 ms.

@@ -1,4 +1,4 @@
-//! What a node reports about its work.
+//! The events that a node reports.
 
 use core::time::Duration;
 
@@ -11,80 +11,71 @@ use crate::storage::Ticket;
 #[cfg(doc)]
 use crate::version::SIBLINGS_MAX;
 
-/// Drivers turn events into log lines and metrics, for operators and tests. The core itself does not log.
+/// Something that happened on a node. The core does not log, so drivers turn events into log lines and metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// A put has met its quorum with the help of a fallback.
+    /// A put met its quorum with the help of a fallback.
     SloppyWrite { key: Key },
-    /// This node has durably stored a hint for `home`.
+    /// This node durably stored a hint for `home`.
     HintStored { home: NodeId, key: Key },
-    /// This node may not store another hint for `home`. Anti-entropy has to update `key` there.
+    /// This node could not store another hint for `home`, which has to get `key` through anti-entropy.
     HintRefused { home: NodeId, key: Key },
-    /// `home` durably holds the state that it missed. This node has deleted the hint.
+    /// `home` has durably stored the state that it missed, and this node has deleted the hint.
     HintDelivered { home: NodeId, key: Key },
-    /// This node has replaced a hint for `home` with hints for the new homes of the key.
+    /// This node replaced a hint for `home` with hints for the key's new homes.
     HintRedirected { home: NodeId, key: Key },
-    /// The coordinator of a get reports this if the merged state has more than one version.
+    /// A get coordinated by this node found more than one version.
     SiblingsRead { key: Key, count: u32 },
-    /// A put coordinated by this node has left siblings that exceed a quarter of `siblings_bytes_max`, or of
-    /// [`SIBLINGS_MAX`].
+    /// A put coordinated by this node left siblings that exceed a quarter of `siblings_bytes_max` or of [`SIBLINGS_MAX`].
     SiblingsLarge { key: Key, bytes: u64 },
-    /// This node has refused a put that would have added a sibling beyond `siblings_bytes_max` or [`SIBLINGS_MAX`].
+    /// This node rejected a put that would have added a sibling beyond `siblings_bytes_max` or [`SIBLINGS_MAX`].
     SiblingRefused { key: Key, bytes: u64 },
-    /// A get has found an outdated replica, and has sent it the data that it missed.
+    /// A get found a stale replica and sent it the missing data.
     ReadRepair { key: Key, node: NodeId },
-    /// Two homes had different states of a key. Each gets the data that only the other had.
+    /// Two homes had different states of a key. Each is sent the data that it lacks.
     AntiEntropyRepair { key: Key, peer: NodeId },
-    /// This node has forwarded a put to a coordinator in the key's preference list.
+    /// This node forwarded a put to a coordinator in the key's preference list.
     Forwarded { key: Key, to: NodeId },
-    /// This node has received a put whose request id it already knows. It has not written the value a second time.
+    /// This node recognized a put as a retry by its request ID, and did not write the value again.
     RequestRepeated { request: RequestId },
-    /// `node` has not replied to several requests. Other nodes replace it.
+    /// `node` has not replied to several requests, so other nodes stand in for it.
     Suspected { node: NodeId },
-    /// A message from `node` has arrived, so it is no longer suspected.
+    /// A message from `node` arrived, so it is no longer suspected.
     Alive { node: NodeId },
-    /// The 99th percentile of the foreground latencies has exceeded the target. This node throttles background work from
-    /// now on, at first to `rate` records per second.
+    /// The 99th percentile of foreground latencies exceeded the target. This node has started to throttle background work, initially to `rate` records per second.
     BackgroundThrottled { rate: u32, p99: Duration },
-    /// Background work has returned to its full rate.
+    /// Background work is back at its full rate.
     BackgroundRecovered,
-    /// The operations that used the store have failed with an error.
+    /// A storage operation failed.
     StorageFailed,
-    /// The store holds less than it once acknowledged, or the other members recognise another life of it: this is boot
-    /// `number`, and they remember boot `seen`. This node no longer takes part in the cluster. It returns once it
-    /// knows whether to keep its data, or to restart on an empty disk.
+    /// The store is stale: it holds less than it once acknowledged, or the other members remember a different run on it. This is boot `number`, and they have seen boot `seen`. The node stops serving until it has determined whether to keep its data or to restart on an empty disk.
     OldCopy { seen: u64, number: u64 },
-    /// This node also reports a member that it has not known before.
+    /// A member's status changed, or this node learned of a new member.
     MemberChanged { node: NodeId, status: MemberStatus },
-    /// Another version of the ring is in force on this node. Without a `phase`, ownership does not change.
+    /// This node switched to another version of the ring. `phase` is `None` if no ownership change is in progress.
     RingChanged { version: RingVersion, phase: Option<Phase> },
-    /// Two operators have committed changes independently. This node had followed one commit, and now follows the other
-    /// one. The members complete joins and leaves of the lost commit afterwards. Other weights and zones must be committed
-    /// again.
+    /// Two operators committed changes independently, and this node has switched from one commit to the other. The members carry out the losing commit's joins and leaves afterwards. Its other changes to weights and zones must be committed again.
     RingSuperseded { lost: RingVersion, by: RingVersion },
-    /// This node is a new home of a partition, and has durably received all its records.
+    /// This node is a new home of the partition, and has durably received all its records.
     PartitionReceived { partition: Partition },
-    /// All homes of a key durably hold this node's state of it. This node is not a home, and has deleted its copy.
+    /// All homes of the key have durably stored this node's state of it, so this node, which is not a home, deleted its copy.
     HandedOver { key: Key },
-    /// This node had lost or outdated data of a partition. It now holds everything that the other homes hold.
+    /// This node's data for the partition was lost or stale, and has caught up with the other homes.
     PartitionRecovered { partition: Partition },
-    /// A message has come from a node whose cluster was founded differently. This node ignores it.
+    /// This node ignored a message from a node whose cluster was bootstrapped differently.
     Foreign { node: NodeId },
-    /// From now on, the clock decides between concurrent writes of a bucket: **acknowledged writes will be lost**.
+    /// The bucket has switched to resolving concurrent writes by timestamp: **acknowledged writes will be lost**.
     LastWriteWins { bucket: Bucket },
-    /// This node has reaped a tombstone. All homes had it, and no node had anything older.
+    /// This node reaped a tombstone. All homes had it, and no node had anything older.
     Reaped { key: Key },
-    /// The stored record of a key fails its checksum. This node asks the other homes for their states.
+    /// The key's stored record failed its checksum. This node asks the other homes for their states.
     RecordDamaged { key: Key },
-    /// This node has rebuilt a damaged record from the states of the other homes.
+    /// This node rebuilt a damaged record from the states of the other homes.
     RecordMended { key: Key },
-    /// The metadata that all nodes store for their drivers has changed.
+    /// The metadata that every node stores on behalf of its driver has changed.
     MetadataChanged,
-    /// A put has waited too long for the update with this ticket. If the store has not begun the update, the driver
-    /// should cancel it, and complete it at once with [`StorageError::Failed`](crate::storage::StorageError). Only then can
-    /// another node coordinate the put.
+    /// A put has waited too long for the update with this ticket. If the store has not started the update, the driver should cancel it and immediately complete it with [`StorageError::Failed`](crate::storage::StorageError). Only then can another node coordinate the put.
     StoreStalled { ticket: Ticket },
-    /// This node keeps the data of an old copy or a damaged store, because other members lack data too. It fetches the
-    /// rest. Keys that were deleted and reaped since may return.
+    /// This node keeps the data of a stale or damaged store, because other members lack data too, and fetches the rest. Keys that were deleted and reaped in the meantime may reappear.
     OldDataKept,
 }

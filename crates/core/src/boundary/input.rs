@@ -8,9 +8,9 @@ use crate::id::NodeId;
 use crate::internal::{Message, StorageCompletion};
 use crate::listing::ListingRequest;
 
-/// An input of a node. The list of `(now, input)` is the node's trace, and its replay gives the same outputs, bit for bit.
+/// An input to a node. The sequence of `(now, input)` pairs is the node's trace, and replaying it gives bit-identical outputs.
 ///
-/// The digests of traces depend on the order of the variants, so a new one goes last.
+/// Trace digests depend on the order of the variants, so new ones go last.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
     Client(ClientRequest),
@@ -20,19 +20,18 @@ pub enum Input {
         message: Message,
     },
     Storage(StorageCompletion),
-    /// The time named by [`Node::next_timeout`](crate::internal::Node::next_timeout) has come.
+    /// The time returned by [`Node::next_timeout`](crate::internal::Node::next_timeout) has been reached.
     Timeout,
     Admin(AdminRequest),
     Coverage(ListingRequest),
-    /// A get whose result decides about a write, such as that of a precondition. Fallbacks without the key never
-    /// [fill](crate::NodeConfig::fallbacks_fill_reads) its quorum.
+    /// A get whose result determines a write, such as a precondition check. It is never a [sloppy read](crate::NodeConfig::fallbacks_fill_reads): fallbacks without the key do not count towards its quorum.
     GetForWrite(ClientRequest),
-    /// The time of a peer. This input has no outputs, but can change the next timeout.
+    /// A reading of a peer's clock. Produces no outputs, but can change the next timeout.
     Clock(ClockReading),
 }
 
 impl Input {
-    /// Returns the input as traces show it: every get is a client's request, and readings of clocks are left out.
+    /// Returns the input as it appears in traces, where every get is a client request and clock readings are omitted.
     #[inline]
     pub fn traced(&self) -> Option<Cow<'_, Self>> {
         match self {

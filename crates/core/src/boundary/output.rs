@@ -8,27 +8,24 @@ use crate::internal::{Event, Message, StorageRequest};
 use crate::listing::ListingReply;
 use crate::membership::Contact;
 
-/// An output of a node. The driver carries outputs out in the order in which the node added them.
+/// An output of a node. The driver must carry out outputs in the order in which the node added them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// This ends a call that began with [`Input::Client`](crate::internal::Input::Client).
+    /// The response to an [`Input::Client`](crate::internal::Input::Client).
     Reply(ClientReply),
-    /// This ends a call that began with [`Input::Admin`](crate::internal::Input::Admin).
+    /// The response to an [`Input::Admin`](crate::internal::Input::Admin).
     AdminReply(AdminReply),
-    /// The driver must use this contact for `node` from now on.
+    /// The contact that the driver must use for `node` from now on.
     Contact { node: NodeId, contact: Contact },
-    /// The message may be lost.
+    /// A message to send. Delivery is best-effort.
     Send { to: NodeId, message: Message },
-    /// The driver returns the result as [`Input::Storage`](crate::internal::Input::Storage).
+    /// A storage request, whose result the driver passes back as [`Input::Storage`](crate::internal::Input::Storage).
     Storage(StorageRequest),
-    /// The node expects no input in return.
+    /// An event to log or count. The node expects no input in return.
     Event(Event),
-    /// The driver must put the store aside, and restart this node on an empty one. The present store is an old copy:
-    /// this is its boot `number`, but peers have seen the later boot `seen`. The store may contain data that was
-    /// deleted and reaped everywhere since the copy was made. From now on, the node ignores all inputs. No acknowledged
-    /// write is lost by this: the other homes hold them, as after the loss of a disk.
+    /// The driver must quarantine the store and restart this node on an empty one. The store is a stale copy: this is its boot `number`, but peers have seen the later boot `seen`. It may contain data that has since been deleted and reaped everywhere. The node ignores all further inputs. No acknowledged write is lost, because the other homes hold them, as after the loss of a disk.
     StartOver { seen: u64, number: u64 },
-    /// The driver must send a part of a listing to a client, or the reason why there is none.
+    /// Part of a listing, or an error, for the driver to send to a client.
     Coverage(ListingReply),
 }
 
@@ -41,7 +38,7 @@ impl Outbox {
         Self(Vec::new())
     }
 
-    /// The outputs come in order. The outbox keeps its capacity.
+    /// Removes the outputs in order. The outbox keeps its capacity.
     pub fn drain(&mut self) -> impl Iterator<Item = Output> + '_ {
         self.0.drain(..)
     }

@@ -1,9 +1,6 @@
-//! Defines bucket properties. They determine the number of homes of a key, the quorums of requests that specify none,
-//! and the handling of concurrent versions. This module has no side effects.
+//! Bucket properties: the number of homes of a key, the default quorums, and the handling of concurrent versions.
 //!
-//! The properties are part of the cluster's state, with one [`Register`] for each bucket. If two operators set
-//! properties of the same bucket without knowing of each other, all nodes keep the whole set of one of them. The two
-//! sets are never mixed, because only each of them was checked for consistency.
+//! Properties are part of the cluster state, with one [`Register`] per bucket. If two operators concurrently set properties of the same bucket, all nodes keep the complete set of one of them. The two sets are never mixed, because a mix has not been validated.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -18,21 +15,18 @@ use crate::key::Key;
 use crate::membership::{Cluster, Register};
 use crate::version::Policy;
 
-/// The maximum number of buckets with properties. Each side of a network partition applies the limit separately.
-/// Afterwards the cluster keeps the properties of both sides, even if there are more than this.
+/// The maximum number of buckets with properties. Each side of a network partition enforces the limit separately, and the merged cluster keeps the properties of both sides even if that exceeds it.
 pub const PROPS_BUCKETS_MAX: usize = 1_024;
-/// The maximum number of buckets that have or had properties. The cluster has to remember a reset, because an old copy of
-/// the properties would undo it. The names of two sides of a network partition must fit into a state that every release reads.
+/// The maximum number of buckets that have ever had properties. The cluster has to remember a reset, or a stale copy of the properties would undo it. The names from both sides of a network partition must fit into a state that every release can read.
 const PROPS_NAMES_MAX: usize = 2 * PROPS_BUCKETS_MAX;
-/// The maximum length of bucket type and bucket name together, in bytes, for buckets with properties. Every node keeps
-/// them in memory and sends them in gossip.
+/// The maximum combined length of bucket type and bucket name, for buckets with properties. Every node keeps these names in memory and gossips them.
 pub const PROPS_NAME_BYTES_MAX: usize = 512;
-/// Up to this number of buckets with properties, the bucket of a key is searched without a lookup.
+/// With up to this many buckets with properties, a key's bucket is found by linear scan instead of a map lookup.
 const BUCKETS_SCANNED_MAX: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bucket {
-    /// This is [`Key::DEFAULT_TYPE`] if the client specified none.
+    /// [`Key::DEFAULT_TYPE`] if the client specified none.
     pub bucket_type: Vec<u8>,
     pub name: Vec<u8>,
 }
@@ -56,50 +50,38 @@ impl fmt::Display for Bucket {
     }
 }
 
-/// The properties that operators have set for a bucket or a bucket type. If a property of a bucket is `None`, the value
-/// of its type applies, or else that of the node. The names are those of Riak.
+/// The properties that operators have set for a bucket or bucket type, named as in Riak. A property that is `None` is inherited from the bucket's type, or else from the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Props {
-    /// The number of homes of a key whose answers count. It can be at most the cluster's N. Each partition always has N
-    /// homes: the ring spreads them over distinct nodes, handoff moves them, and anti-entropy compares them. If `n_val`
-    /// is lower, the other homes still get their copies, from anti-entropy. The value can change while the bucket
-    /// contains data. Gets still find that data.
+    /// The number of homes whose replies count, at most the cluster's N. Each partition still has N homes: the ring spreads them over distinct nodes, handoff moves them, and anti-entropy compares them. So with a lower `n_val`, the remaining homes get their copies through anti-entropy. The value can be changed while the bucket contains data, and gets still find that data.
     pub n_val: Option<u8>,
-    /// R, for gets that do not specify it.
+    /// The default R for gets.
     pub r: Option<Quorum>,
-    /// W, for puts that do not specify it.
+    /// The default W for puts.
     pub w: Option<Quorum>,
-    /// PR, for gets that do not specify it. A count of 0 means that there is no such quorum.
+    /// The default PR for gets. A count of 0 disables it.
     pub pr: Option<Quorum>,
-    /// PW, for puts that do not specify it. A count of 0 means that there is no such quorum.
+    /// The default PW for puts. A count of 0 disables it.
     pub pw: Option<Quorum>,
-    /// DW, for puts that do not specify it. A count of 0 means that there is no such quorum.
+    /// The default DW for puts. A count of 0 disables it.
     pub dw: Option<Quorum>,
-    /// The number of distinct nodes that must answer, for requests that do not specify it.
+    /// The default number of distinct nodes that must reply.
     pub node_confirms: Option<u8>,
-    /// This is true if "not found" counts towards R, for gets that do not specify the option.
+    /// Whether "not found" counts towards R by default.
     pub notfound_ok: Option<bool>,
-    /// This is true if a get returns "not found" as soon as a majority of the homes has no value.
+    /// Whether a get returns "not found" as soon as a majority of the homes have no value.
     pub basic_quorum: Option<bool>,
-    /// This is true if gets return all concurrent versions. `false` **loses acknowledged writes**: if two clients write
-    /// at the same time, one of the two versions is never returned, and the next write deletes it
-    /// ([`Policy::OneValue`]).
+    /// Whether gets return all concurrent versions. `false` **loses acknowledged writes**: if two clients write concurrently, one of the versions is never returned, and the next write deletes it ([`Policy::OneValue`]).
     pub allow_mult: Option<bool>,
-    /// This is true if the version with the latest clock time wins, whatever `allow_mult` is. `true` **loses
-    /// acknowledged writes**. It can even lose a later write, if that goes through a node whose clock is behind
-    /// ([`Policy::LastWriteWins`]).
+    /// Whether the version with the latest timestamp wins, regardless of `allow_mult`. `true` **loses acknowledged writes**, and can even lose the later of two writes if it goes through a node whose clock is behind ([`Policy::LastWriteWins`]).
     pub last_write_wins: Option<bool>,
-    /// The data type of all values in a bucket type. It cannot change after the type was created. For a bucket of the
-    /// default type, this property has no effect.
+    /// The data type of all values in a bucket type, fixed when the type is created. Has no effect on a bucket of the default type.
     pub datatype: Option<Datatype>,
-    /// The precision of a bucket type with [`Datatype::Hll`]. A value has two to the power of this many registers. The
-    /// precision can be reduced, but never increased.
+    /// The precision of a bucket type with [`Datatype::Hll`]: a value has 2^precision registers. Can be reduced, but never increased.
     pub hll_precision: Option<u8>,
-    /// This is true if each key of a bucket type is written only once. Any one of several concurrent versions is then
-    /// as good as the others ([`Policy::OneValue`]). It cannot change after the type was created.
+    /// Whether each key of a bucket type is written only once, so that any one of several concurrent versions will do ([`Policy::OneValue`]). Fixed when the type is created.
     pub write_once: Option<bool>,
-    /// The seconds after which a write expires, unless it has a time to live of its own. With 0, it never does. A change of this
-    /// property only concerns later writes.
+    /// The default time to live of a write in seconds, or 0 for no expiry. Changing it affects only later writes.
     pub ttl: Option<u32>,
     /// Properties that Cartwheel stores but does not interpret.
     pub others: UnknownProps,
@@ -108,8 +90,7 @@ pub struct Props {
 pub const HLL_PRECISION_DEFAULT: u8 = 14;
 pub const HLL_PRECISIONS: core::ops::RangeInclusive<u8> = 4..=16;
 
-/// Nodes compare digests to find out whether they have the same state, and older releases do not know all properties.
-/// Properties that were added later are therefore hashed only if at least one of them is set.
+/// Nodes compare digests to detect whether they have the same state, and older releases do not know all properties. The newer properties are therefore hashed only if at least one of them is set.
 impl Hash for Props {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum, .. } = self;
@@ -118,33 +99,31 @@ impl Hash for Props {
         let Self { datatype, hll_precision, write_once, .. } = self;
         let others = self.encoded_others();
         if datatype.is_some() || hll_precision.is_some() || write_once.is_some() || !others.is_empty() {
-            // If none of these properties is set, the next bucket follows here. It starts with the length of a list,
-            // which is never as large as this marker.
+            // The marker distinguishes these properties from the next bucket, which would otherwise follow here. A bucket starts with the length of a list, which is never this large.
             u64::MAX.hash(state);
             (datatype, hll_precision, write_once, others).hash(state);
         }
     }
 }
 
-/// After such an error, nothing was changed.
+/// Why properties were rejected. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PropsError {
     /// `n_val` is zero, or above the cluster's N.
     Replicas { asked: u8, n: u8 },
-    /// No request could reach this quorum. `n` is `n_val`, after the requested change.
+    /// No request could meet this quorum. `n` is `n_val` after the requested change.
     Quorum { name: &'static str, asked: u8, least: u8, n: u8 },
-    /// The names of type and bucket are too long.
+    /// The bucket type and bucket name are too long.
     Name { bytes: usize, limit: usize },
-    /// [`PROPS_BUCKETS_MAX`] other buckets have properties already, or twice as many have or had some.
+    /// [`PROPS_BUCKETS_MAX`] other buckets already have properties, or twice as many have ever had any.
     TooMany { limit: usize },
     /// The data type differs from the one with which the bucket type was created.
     Datatype(Datatype),
-    /// The precision is not in the allowed range, or higher than before.
+    /// The precision is out of range, or higher than before.
     Precision(u8),
-    /// The property conflicts with another one, or cannot be changed (any more). `why` is the explanation that Riak
-    /// gives.
+    /// The property conflicts with another one, or is immutable. `why` is Riak's error text.
     Unfit { name: &'static str, why: &'static str },
-    /// The properties that Cartwheel only stores exceed a limit.
+    /// The uninterpreted properties exceed a limit.
     Others { what: &'static str, got: usize, limit: usize },
     /// There is no active bucket type with this name.
     NoType,
@@ -155,8 +134,7 @@ const fn unfit<T>(name: &'static str, why: &'static str) -> Result<T, PropsError
 }
 
 impl Props {
-    /// Adds these properties to those that were set `before`. Properties that are not set here keep their old value. A
-    /// quorum of [`Quorum::Default`] removes the old value.
+    /// Overlays these properties on `before`. Those that are unset here keep their old value, and a quorum of [`Quorum::Default`] clears it.
     #[must_use]
     pub fn over(self, before: &Self) -> Self {
         let quorum = |asked: Option<Quorum>, before: Option<Quorum>| {
@@ -182,7 +160,7 @@ impl Props {
         }
     }
 
-    /// Checks these properties for a new bucket type, and fills in the defaults.
+    /// Validates these properties for a new bucket type, and fills in the defaults.
     pub(super) fn for_new_type(mut self) -> Result<Self, PropsError> {
         if self.write_once == Some(true) && self.datatype.is_some() {
             return unfit("datatype", "Write once buckets must not have datatype defined");
@@ -203,7 +181,7 @@ impl Props {
         Ok(self)
     }
 
-    /// Checks that a data type keeps all siblings: none of them may be dropped before they are merged.
+    /// Checks that a data type keeps all siblings, since none may be dropped before they are merged.
     fn check_datatype(&self) -> Result<(), PropsError> {
         if self.datatype.is_some() && self.allow_mult == Some(false) {
             return unfit("allow_mult", "Data Type buckets must be allow_mult=true");
@@ -214,7 +192,7 @@ impl Props {
         Ok(())
     }
 
-    /// Checks that these properties change nothing that is fixed in `before`, those of an existing type.
+    /// Checks that these properties change nothing immutable in `before`, the properties of an existing type.
     pub(super) fn check_change(&self, before: &Self) -> Result<(), PropsError> {
         if before.write_once == Some(true) {
             if self.write_once == Some(false) {
@@ -267,8 +245,7 @@ impl Props {
         Ok(())
     }
 
-    /// Returns the uninterpreted properties as nodes send and store them. They include `ttl`, so that older releases keep it,
-    /// and compute the same digest.
+    /// Returns the uninterpreted properties as nodes send and store them. They include `ttl`, so that older releases preserve it and compute the same digest.
     pub fn encoded_others(&self) -> UnknownProps {
         self.others.clone().with_ttl(self.ttl)
     }
@@ -287,7 +264,7 @@ impl Props {
     }
 }
 
-/// The properties of a bucket: its own, or else those of its type, or else the node's settings.
+/// The properties in effect for a bucket: its own, falling back to its type's and then to the node's settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EffectiveProps {
     /// The number of homes that a request contacts.
@@ -301,11 +278,11 @@ pub struct EffectiveProps {
     pub notfound_ok: bool,
     pub basic_quorum: bool,
     pub policy: Policy,
-    /// `None`: the values are plain data.
+    /// `None` if the values are plain data.
     pub datatype: Option<Datatype>,
     pub hll_precision: u8,
     pub write_once: bool,
-    /// The time to live of a write in seconds, or 0 for ever.
+    /// The time to live of a write in seconds, or 0 for no expiry.
     pub ttl: u32,
 }
 
@@ -330,7 +307,7 @@ impl EffectiveProps {
         }
     }
 
-    /// A policy does not show what `allow_mult` is behind last-write-wins, so `inherited` has to say that.
+    /// `inherited` supplies `allow_mult`, which cannot be recovered from a last-write-wins policy.
     fn policy_with(&self, props: &Props, inherited: Option<&Props>) -> Policy {
         let last_write_wins = props.last_write_wins.unwrap_or(self.policy == Policy::LastWriteWins);
         let allow_mult = props.allow_mult.or(inherited.and_then(|inherited| inherited.allow_mult));
@@ -349,7 +326,7 @@ impl Cluster {
         self.props.get(bucket).map(|register| register.value.clone()).unwrap_or_default()
     }
 
-    /// Applies the properties of the type and the bucket of `key` to `defaults`, the settings of the node.
+    /// Overlays the properties of `key`'s bucket type and bucket on `defaults`, the node's settings.
     pub fn effective_props(&self, key: &Key, defaults: &EffectiveProps) -> EffectiveProps {
         self.combine_props(key.bucket_type(), self.bucket_props(key), defaults)
     }
@@ -369,7 +346,7 @@ impl Cluster {
     }
 
     fn bucket_props(&self, key: &Key) -> Option<&Register<Props>> {
-        // A lookup needs a copy of the names. With few buckets, it is faster to look at each of them.
+        // A lookup has to copy the names, so with few buckets a linear scan is faster.
         if self.props.len() > BUCKETS_SCANNED_MAX {
             return self.props.get(&Bucket::of(key));
         }
@@ -387,18 +364,17 @@ impl Cluster {
         if name == Key::DEFAULT_TYPE {
             return *defaults;
         }
-        // The creator of the type decides how to handle concurrent versions. Until this node knows that decision, it
-        // keeps all versions.
+        // The type's creator decides how concurrent versions are handled. Until this node learns of that decision, it keeps all versions.
         let defaults = EffectiveProps { policy: Policy::KeepSiblings, ..*defaults };
         self.props_of_type(name).map_or(defaults, |of_type| self.within_n(defaults.with(of_type)))
     }
 
-    /// An `n_val` that was set while N was being raised is too high if that change is cancelled.
+    /// Caps `n_val`, which can be too high if it was set during an increase of N that was then cancelled.
     fn within_n(&self, props: EffectiveProps) -> EffectiveProps {
         EffectiveProps { n: props.n.min(self.homes_per_key()), ..props }
     }
 
-    /// Returns the numbers of homes with which `key` may have been written, if its bucket has `n` homes now.
+    /// Returns the range of home counts with which `key` may have been written, given that its bucket currently has `n` homes.
     pub(crate) fn home_counts_of_key(&self, key: &Key, n: u8) -> RangeInclusive<u8> {
         self.home_counts(key.bucket_type(), key.bucket(), self.bucket_props(key), n)
     }
@@ -407,8 +383,7 @@ impl Cluster {
         self.home_counts(&bucket.bucket_type, &bucket.name, self.props.get(bucket), n)
     }
 
-    /// Properties do not tell what they have replaced. So any number is possible after a second setting, and after two
-    /// first ones that have competed. Before its first setting, a bucket had the homes of its type or of the cluster.
+    /// Properties do not record what they replaced, so any count is possible once they have been set twice, or if two initial settings conflicted. Before its first setting, a bucket had the home count of its type or of the cluster.
     fn home_counts(
         &self,
         bucket_type: &[u8],
@@ -455,7 +430,7 @@ impl Cluster {
             return Ok(());
         }
         let none = Props::default();
-        if before == none && self.props.values().filter(|it| it.value != none).count() >= PROPS_BUCKETS_MAX {
+        if before == none && self.props.values().filter(|register| register.value != none).count() >= PROPS_BUCKETS_MAX {
             return Err(PropsError::TooMany { limit: PROPS_BUCKETS_MAX });
         }
         if self.props.len() >= PROPS_NAMES_MAX && !self.props.contains_key(&bucket) {
@@ -473,8 +448,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the buckets for which last-write-wins was turned on since `before`. A bucket with an empty name stands
-    /// for all buckets of its type.
+    /// Returns the buckets for which last-write-wins has been turned on since `before`. An empty bucket name stands for all buckets of the type.
     pub(crate) fn newly_last_write_wins<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Bucket> {
         let is_last_write_wins =
             |props: Option<&Props>| props.is_some_and(|props| props.last_write_wins == Some(true));
@@ -494,13 +468,13 @@ impl fmt::Display for PropsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Replicas { asked, n } => {
-                write!(f, "n_val = {asked}: allowed are 1..={n} (the cluster's n, or its type's n_val)")
+                write!(f, "n_val = {asked}: must be in 1..={n} (the cluster's n, or its type's n_val)")
             }
             Self::Quorum { name, asked, least, n } => {
-                write!(f, "{name} = {asked}: allowed are {least}..={n} (n_val), one, quorum, all")
+                write!(f, "{name} = {asked}: must be in {least}..={n} (n_val), or one, quorum or all")
             }
             Self::Name { bytes, limit } => {
-                write!(f, "the names of bucket type and bucket have {bytes} bytes; allowed are {limit}")
+                write!(f, "bucket type and bucket name are too long: {bytes} bytes, the limit is {limit}")
             }
             Self::TooMany { limit: limit @ PROPS_BUCKETS_MAX } => {
                 write!(f, "{limit} buckets have properties; reset or delete one, or use a bucket type")
@@ -519,7 +493,7 @@ impl fmt::Display for PropsError {
             ),
             Self::Unfit { name, why } => write!(f, "{name}: {why}"),
             Self::Others { what, got, limit } => {
-                write!(f, "properties that Cartwheel only keeps: {got} {what}; allowed are {limit}")
+                write!(f, "custom properties: {got} {what}, the limit is {limit}")
             }
             Self::NoType => write!(f, "there is no such active bucket type"),
         }

@@ -1,13 +1,8 @@
-//! Defines bucket types. Each one groups buckets that have the same properties. This module has no side effects.
+//! Bucket types: groups of buckets that share properties.
 //!
-//! An operator first *creates* a type with its properties, and then *activates* it. Clients can use only active types.
-//! Activation cannot be undone. Types are part of the cluster's state. The properties of a bucket override those of its
-//! type, and these override the configuration of the node. The type `default` always exists. It has no properties of
-//! its own, and cannot be changed.
+//! An operator first *creates* a type with its properties, and then *activates* it. Clients can use only active types, and activation cannot be undone. Types are part of the cluster state. A bucket's properties override those of its type, which override the node's configuration. The type `default` always exists, has no properties of its own, and cannot be changed.
 //!
-//! Two operators may create the same type on two sides of a network partition. Afterwards, all nodes keep the whole set
-//! of properties of one of them, and never mix the two. If the type was activated on either side, it is active
-//! everywhere.
+//! If two operators create the same type on different sides of a network partition, all nodes end up with the complete set of properties of one of them, never a mix. If the type was activated on either side, it is active everywhere.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -18,22 +13,20 @@ use crate::id::NodeId;
 use crate::key::Key;
 use crate::membership::{Cluster, Register};
 
-/// The maximum number of bucket types in a cluster. Each side of a network partition applies the limit separately.
-/// Afterwards the cluster keeps the types of both sides, even if there are more than this.
+/// The maximum number of bucket types in a cluster. Each side of a network partition enforces the limit separately, and the merged cluster keeps the types of both sides even if that exceeds it.
 pub const TYPES_MAX: usize = 256;
-/// The maximum length of the name of a bucket type, in bytes. Nodes store and send the properties of a type like those of
-/// a bucket of the type `default`, and the limit for buckets includes the name of their type.
+/// The maximum length of a bucket type's name. Nodes store and send a type's properties as if they belonged to a bucket of the type `default`, and the limit for buckets includes the name of their type.
 const TYPE_NAME_BYTES_MAX: usize = PROPS_NAME_BYTES_MAX - Key::DEFAULT_TYPE.len();
 
-/// The data type of the values in a bucket type. Types without one contain plain data. The names are those of Riak.
+/// The data type of the values in a bucket type, named as in Riak. Bucket types without one contain plain data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Datatype {
     Counter,
     Set,
     Map,
-    /// A set with elements that can be added, but not removed.
+    /// A grow-only set.
     Gset,
-    /// An estimate of the number of different elements that were added (HyperLogLog).
+    /// A HyperLogLog, which estimates the number of distinct elements added.
     Hll,
 }
 
@@ -54,7 +47,7 @@ impl Datatype {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct BucketType {
-    /// This is true if clients can use the type. It never becomes false again.
+    /// Whether clients can use the type. Never reverts to `false`.
     pub is_active: bool,
     pub props: Register<Props>,
 }
@@ -66,20 +59,20 @@ impl BucketType {
     }
 }
 
-/// After such an error, nothing was changed.
+/// Why an operation on a bucket type was rejected. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TypeError {
     /// The type `default` always exists, and cannot be changed.
     Default,
     /// The type was never created.
     Undefined,
-    /// The type is active already. It can be changed, but not created again.
+    /// The type is already active. It can be updated, but not created again.
     AlreadyActive,
     /// The type was not activated, or never created.
     NotActive,
     /// The name is empty or too long.
     Name { bytes: usize, limit: usize },
-    /// The cluster has [`TYPES_MAX`] types already.
+    /// The cluster already has [`TYPES_MAX`] types.
     TooMany { limit: usize },
     /// The properties are invalid, or the cluster has no room to store them.
     Props(PropsError),
@@ -104,7 +97,7 @@ impl Cluster {
         }
     }
 
-    /// Replaces the properties of the type if it exists already but is not active yet.
+    /// Creates a type, or replaces its properties if it exists but is not yet active.
     pub fn create_type(&mut self, by: NodeId, name: Vec<u8>, props: Props) -> Result<(), TypeError> {
         if name == Key::DEFAULT_TYPE {
             return Err(TypeError::Default);
@@ -158,7 +151,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks that the cluster has room for the properties that it only stores, if `after` replaces `before`.
+    /// Checks that the cluster-wide limit on uninterpreted properties allows replacing `before` with `after`.
     pub(super) fn check_room(&self, before: &Props, after: &Props) -> Result<(), PropsError> {
         let grows = after.others.bytes().saturating_sub(before.others.bytes());
         let of_buckets = self.props.values().map(|register| &register.value);
@@ -181,14 +174,14 @@ impl From<PropsError> for TypeError {
 impl fmt::Display for TypeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Default => write!(f, "the type default is there from the beginning, and stays as it is"),
+            Self::Default => write!(f, "the default bucket type is built in and cannot be changed"),
             Self::Undefined => write!(f, "there is no such bucket type; create it first"),
-            Self::AlreadyActive => write!(f, "the bucket type is active already; it can be updated"),
+            Self::AlreadyActive => write!(f, "the bucket type is already active; it can be updated"),
             Self::NotActive => write!(f, "there is no such active bucket type; create and activate it first"),
             Self::Name { bytes, limit } => {
-                write!(f, "the name of the bucket type has {bytes} bytes; allowed are 1..={limit}")
+                write!(f, "the bucket type name has {bytes} bytes: must be in 1..={limit}")
             }
-            Self::TooMany { limit } => write!(f, "there are {limit} bucket types; no more are allowed"),
+            Self::TooMany { limit } => write!(f, "too many bucket types: the limit is {limit}"),
             Self::Props(error) => error.fmt(f),
         }
     }

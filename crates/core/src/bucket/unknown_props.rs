@@ -1,5 +1,4 @@
-//! Defines bucket properties that Cartwheel stores but does not interpret. They have a meaning for Riak or for an
-//! application, which can read them back.
+//! Bucket properties that Cartwheel stores but does not interpret. They are meaningful to Riak or to an application, which can read them back.
 
 use alloc::collections::BTreeMap;
 use alloc::string::ToString;
@@ -8,14 +7,12 @@ use alloc::vec::Vec;
 /// The maximum number of uninterpreted properties for one bucket or bucket type.
 pub const OTHERS_MAX: usize = 64;
 pub const OTHER_NAME_BYTES_MAX: usize = 128;
-/// The maximum size of all names and values for one bucket or bucket type, in bytes. Every node keeps them in memory
-/// and sends them in gossip.
+/// The maximum total size of the names and values for one bucket or bucket type. Every node keeps them in memory and gossips them.
 pub const OTHERS_BYTES_MAX: usize = 2_048;
-/// The maximum size of all names and values for all buckets and bucket types of a cluster, in bytes.
+/// The maximum total size of the names and values across all buckets and bucket types of a cluster.
 pub const OTHERS_BYTES_OF_ALL_MAX: usize = 256 << 10;
 
-/// No client can set a property with this name, which is not UTF-8. So a `ttl` that an older release has only stored does not
-/// begin to delete values after an upgrade.
+/// Not valid UTF-8, so no client can set it. This ensures that a `ttl` property that an older release merely stored does not start deleting values after an upgrade.
 const TTL_NAME: &[u8] = b"\xffttl";
 
 /// The properties by name. Each value is the JSON text that was set, which the core does not parse.
@@ -52,7 +49,7 @@ impl UnknownProps {
         self
     }
 
-    /// Removes and returns the time to live that [`Props::encoded_others`](super::Props::encoded_others) has added.
+    /// Removes and returns the time to live added by [`Props::encoded_others`](super::Props::encoded_others).
     pub fn take_ttl(&mut self) -> Option<u32> {
         str::from_utf8(&self.0.remove(TTL_NAME)?).ok()?.parse().ok()
     }

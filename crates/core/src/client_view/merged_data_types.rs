@@ -1,5 +1,4 @@
-//! Merges the concurrent versions of a data type, for clients that read its key as a plain object. These clients cannot
-//! reconcile the versions, so they must not get them as siblings.
+//! Merging of a data type's concurrent versions, for clients that read its key as a plain object. Such clients cannot reconcile the versions, so they must not get them as siblings.
 
 use alloc::vec::Vec;
 
@@ -8,9 +7,7 @@ use crate::datatype::{Kind, MergedValue};
 use crate::id::RequestId;
 use crate::version::{Actor, Dot, Siblings, Value, Version, VersionVector};
 
-/// Returns `answer` with at most one version of each kind of data type. That version includes the effect of concurrent
-/// deletes. Plain values remain siblings. The context for the client's next write stays the same. If `request` has written one
-/// of the versions, the merged one has its ID too, so that the client's repeated request is recognized.
+/// Returns `answer` with at most one version of each kind of data type, which includes the effect of concurrent deletes. Plain values remain siblings, and the context for the client's next write stays the same. If `request` wrote one of the versions, the merged version carries its ID, so that the client's retry is recognized.
 pub(super) fn with_merged_data_types(answer: Answer, request: RequestId) -> Answer {
     let versions = answer.siblings.versions();
     let is_plain = |version: &&Version| matches!(version.value, Value::Data(_));
@@ -40,8 +37,7 @@ fn merged_version(siblings: &Siblings, kind: Kind, asking: RequestId) -> Option<
     if latest.value == value {
         return Some(Version { request, ..latest.clone() });
     }
-    // No write has this dot. It is the same on every node, and different for other siblings, because the ETag is
-    // computed from it.
+    // A synthetic dot that no write has. The ETag is computed from it, so it must be the same on every node, and differ for different siblings.
     let digest = siblings.digest().0;
     let actor = Actor { boot: (digest >> 64) as u64, sequence: digest as u64, ..latest.dot.actor };
     let dot = Dot { actor, ..latest.dot };

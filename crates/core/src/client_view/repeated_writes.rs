@@ -1,7 +1,6 @@
-//! Hides the copies of a write that was done twice.
+//! Hiding of the duplicates of a write that was applied twice.
 //!
-//! If a node does not answer, the client repeats a write at another node under the same request id. If the first node has
-//! executed the write after all, two equal siblings remain. A client gets only one of them, with a context that covers both.
+//! If a node does not respond, the client retries the write at another node with the same request ID. If the first node applied the write after all, two equal siblings result. The client gets only one of them, with a context that covers both.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -20,7 +19,7 @@ pub(super) fn without_copies(answer: Answer) -> Answer {
     let shown: Vec<&Version> = versions
         .iter()
         .filter(|version| {
-            values.insert(version.request, &version.value).is_none_or(|it| *it != version.value)
+            values.insert(version.request, &version.value).is_none_or(|earlier| *earlier != version.value)
         })
         .collect();
     if shown.len() == versions.len() {
@@ -55,12 +54,12 @@ mod tests {
     fn shown(versions: Vec<Version>) -> Vec<u64> {
         let answer = Answer::new(&Siblings::from_versions(versions), Policy::KeepSiblings, None, Vec::new());
         let shown = without_copies(answer.clone());
-        assert_eq!(shown.context(), answer.context(), "the next write replaces the copies, too");
+        assert_eq!(shown.context(), answer.context(), "the next write replaces the duplicates too");
         shown.siblings.versions().iter().map(|version| version.dot.actor.node.0).collect()
     }
 
     #[test]
-    fn a_write_that_was_done_twice_is_shown_once() {
+    fn a_write_that_was_applied_twice_is_shown_once() {
         assert_eq!(shown(vec![version(1, 7, "milk"), version(2, 7, "milk"), version(3, 8, "milk")]), [1, 3]);
     }
 

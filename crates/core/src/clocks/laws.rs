@@ -11,7 +11,7 @@ fn now(ms: u64, error_s: i16) -> Now {
     Now { monotonic: Instant(ms * 1_000_000), wall: wall(ms, error_s) }
 }
 
-/// Returns the time of a node that has read its peers' clocks at time 0. A peer without an error has not answered.
+/// Returns the cluster time on a node that read its peers' clocks at time 0. A `None` peer has not replied.
 fn time(own_error_s: i16, peers: &[Option<i16>], at: Now) -> ClusterTime {
     let mut clocks = Clocks::default();
     let ids = (0..peers.len() as u64).map(NodeId);
@@ -21,7 +21,7 @@ fn time(own_error_s: i16, peers: &[Option<i16>], at: Now) -> ClusterTime {
     clocks.time(at, ids)
 }
 
-/// Adds so many right clocks that these are a majority, even if the node's own is wrong.
+/// Adds enough correct clocks to form a majority, even if the node's own clock is wrong.
 fn outvoted(mut peers: Vec<Option<i16>>) -> Vec<Option<i16>> {
     peers.resize(2 * peers.len() + 2, Some(0));
     peers
@@ -47,12 +47,12 @@ cartwheel_laws::laws! {
         time.for_deletes() <= time.for_reads && time.for_reads <= time.for_writes
     }
 
-    fn a_jump_shortens_no_life(before: i16, after: i16, wrong: Vec<Option<i16>>) -> bool {
+    fn a_jump_never_expires_values_early(before: i16, after: i16, wrong: Vec<Option<i16>>) -> bool {
         let time = time(before, &outvoted(wrong), now(5, after));
         time.for_reads == wall(5, 0) && time.for_writes >= wall(5, 0) && (after > before || time.is_certain())
     }
 
-    fn a_sleep_shortens_no_life(own: i16, wrong: Vec<Option<i16>>, slept_ms: u32) -> bool {
+    fn a_suspend_never_expires_values_early(own: i16, wrong: Vec<Option<i16>>, slept_ms: u32) -> bool {
         let time = time(own, &outvoted(wrong), Now { monotonic: Instant(0), wall: wall(slept_ms.into(), own) });
         let right = wall(slept_ms.into(), 0);
         time.for_reads <= right && time.for_writes == right && time.is_certain() == (slept_ms <= 1_000)
@@ -66,7 +66,7 @@ let for_writes = wall(0, own.max(peer));
         time(own, &peers, now(0, own)) == ClusterTime { for_reads, for_writes, has_majority: peers.len() <= 2 }
     }
 
-    fn a_slow_answer_of_a_right_clock_changes_nothing(there_ms: u16, back_ms: u16) -> bool {
+    fn a_slow_reply_from_a_correct_clock_changes_nothing(there_ms: u16, back_ms: u16) -> bool {
         let mut clocks = Clocks::default();
 let arrival = now(u64::from(there_ms) + u64::from(back_ms), 0);
         clocks.add(ClockReading::new(NodeId(1), now(0, 0), wall(there_ms.into(), 0)), arrival.monotonic);

@@ -1,24 +1,14 @@
-//! Implements a counter (PN-counter). For each actor, it contains the sum of all increments, the sum of all decrements,
-//! and the dot of the latest change. A map needs that dot to remove the counter.
+//! A PN-counter. For each actor it holds the sum of all increments, the sum of all decrements, and the dot of the latest change, which a map needs in order to remove the counter.
 //!
-//! Only the actor itself changes its [`Count`], and always with a new dot. Of two copies of a count, the later one is
-//! therefore correct.
+//! Only the actor itself changes its [`Count`], and always under a new dot, so the later of two copies of a count is the correct one.
 //!
-//! An increment must count only once, however often the client retries it. A client retries at another node if a
-//! coordinator does not answer. Therefore, each count remembers its latest requests, and a request that any count
-//! remembers is not counted again.
+//! An increment must count only once, however often it is retried, and a client retries at another node if a coordinator does not respond. Each count therefore remembers its latest requests, and a request that any count remembers is not counted again.
 //!
-//! Two coordinators can count the same request before they learn of each other's change. Both counts then remember
-//! the request. [`Counter::value`] includes only the one of the lowest actor, and each other actor subtracts the
-//! request from its own count at its next change.
+//! Two coordinators can count the same request before either learns of the other's change. Both counts then remember the request. [`Counter::value`] includes it only for the lowest actor, and every other actor subtracts it from its own count on its next change.
 //!
-//! The memory is limited: all counts of a node together remember its latest [`REQUESTS_MAX`] requests. Beyond that, they keep those that
-//! another actor still has to subtract, and the numbered retries that the key remembers. While the node is out of touch with a member,
-//! they forget nothing until they have [`KEPT_REQUESTS_MAX`].
+//! This memory is bounded: a node's counts together remember its latest [`REQUESTS_MAX`] requests. Beyond that, they keep the requests that another actor still has to subtract, and the numbered retries that the key remembers. While the node is out of contact with a member, they forget nothing until they hold [`KEPT_REQUESTS_MAX`].
 //!
-//! A node that restarts can continue as a new actor, and never changes the count of the old one again. But it may
-//! forget requests of that count without a new dot, because they only serve to detect retries. If two copies of the
-//! same count differ, a merge forgets what one of them has forgotten.
+//! A restarted node may continue as a new actor, and then never changes the old actor's count again. It may, however, forget that count's requests without a new dot, because they only serve to detect retries. If two copies of the same count differ, a merge forgets whatever either has forgotten.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -30,10 +20,10 @@ use super::dots::DotStore;
 use crate::id::RequestId;
 use crate::version::{Actor, Dot, VersionVector};
 
-/// The number of requests that the counts of each node remember together, at ten bytes each.
+/// The number of requests that a node's counts remember between them, at ten bytes each.
 pub const REQUESTS_MAX: usize = 256;
 
-/// The number of requests that a count can keep while its node is out of touch with a member.
+/// The number of requests that a count can keep while its node is out of contact with a member.
 pub const KEPT_REQUESTS_MAX: usize = 4_096;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -41,7 +31,7 @@ pub struct Counter(pub BTreeMap<Actor, Count>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Count {
-    /// The counter of the dot of the latest change. The dot also needs the actor.
+    /// The counter of the latest change's dot. The dot's actor is this count's key.
     pub counter: u64,
     pub increments: u128,
     pub decrements: u128,
@@ -51,9 +41,9 @@ pub struct Count {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RecentRequest {
-    /// The xxh3-64 hash of the request id, as 16 little-endian bytes. This must never change.
+    /// The xxh3-64 hash of the request ID's 16 little-endian bytes. The hash function must never change.
     pub request: u64,
-    /// This is 0 after the actor has subtracted the request, because another actor has also counted it.
+    /// Set to 0 once the actor has subtracted the request because another actor counted it too.
     pub amount: i64,
 }
 
@@ -62,7 +52,7 @@ fn request_hash(request: RequestId) -> u64 {
 }
 
 impl Counter {
-    /// Counts every request once, even if several actors have counted it.
+    /// Returns the value, counting each request once even if several actors have counted it.
     pub fn value(&self) -> i128 {
         let mut value = self.0.values().fold(0i128, |sum, count| {
             sum.saturating_add_unsigned(count.increments).saturating_sub_unsigned(count.decrements)
@@ -81,9 +71,7 @@ impl Counter {
         self.0.values().map(|count| 16 + 10 * count.recent.len() as u64).sum()
     }
 
-    /// Adds `amount` with the dot `dot`. It does nothing if some count remembers `request`. If the count of the actor
-    /// already has this very dot, the same operation has changed this counter before, because it names the counter more
-    /// than once. The amount is then added as well.
+    /// Adds `amount` under the dot of `edit`, unless some count remembers its request. If the actor's count already has that dot, the same operation lists this counter more than once, and the amount is added as well.
     pub(super) fn increment(&mut self, edit: &Edit<'_>, amount: i64) {
         let dot = edit.dot;
         let request = request_hash(edit.request);
@@ -105,20 +93,19 @@ impl Counter {
         self.forget_requests_of_earlier_actors(edit);
     }
 
-    /// Replaces all counts by one. It remembers the latest requests of each, because a home may still go on with an old count.
+    /// Collapses all counts into one. It remembers the latest requests of each, because a home may still continue an old count.
     pub(super) fn rewrite(&mut self, dot: Dot) {
         let value = self.value();
         let share = REQUESTS_MAX / self.0.len().max(1);
         let mut seen = BTreeSet::new();
         let latest = self.0.values().flat_map(|count| count.recent.iter().rev().take(share));
-        let recent = latest.copied().filter(|it| it.amount != 0 && seen.insert(it.request)).collect();
+        let recent = latest.copied().filter(|entry| entry.amount != 0 && seen.insert(entry.request)).collect();
         let increments = value.max(0).unsigned_abs();
         let decrements = value.min(0).unsigned_abs();
         self.0 = [(dot.actor, Count { counter: dot.counter, increments, decrements, recent })].into();
     }
 
-    /// Limits the requests that all actors of the node of `actor` remember together. The node's other actors make no
-    /// further changes, because the node counts as `actor` now.
+    /// Limits the requests that all actors of the editing node remember between them. The node's other actors make no more changes, because it has moved on to the actor of `edit`.
     fn forget_requests_of_earlier_actors(&mut self, edit: &Edit<'_>) {
         let actor = edit.dot.actor;
         let max = edit.limits.names_max;
@@ -152,7 +139,7 @@ impl Counter {
     }
 }
 
-/// The hash of a request, the actor that has counted it, and the amount.
+/// The hash of a request, the actor that counted it, and the amount.
 type CountedRequest = (u64, Actor, i64);
 
 /// Returns the entries for `request`, lowest actor first.
@@ -162,7 +149,7 @@ fn entries_of(requests: &[CountedRequest], request: u64) -> &[CountedRequest] {
     &requests[from..to]
 }
 
-/// Checks whether another actor than `actor` has also counted `request`, and has not subtracted it.
+/// Returns whether an actor other than `actor` has also counted `request` and not yet subtracted it.
 fn is_open(requests: &[CountedRequest], actor: Actor, request: u64) -> bool {
     entries_of(requests, request).iter().any(|(_, other, amount)| *other != actor && *amount != 0)
 }
@@ -174,8 +161,7 @@ impl Count {
         *sum = sum.saturating_add(size);
     }
 
-    /// Adds an amount to the latest request. If the total of the request does not fit in 64 bits, the nearest
-    /// possible value is remembered, and could later be subtracted.
+    /// Adds an amount to the latest request. If the request's total overflows 64 bits, the saturated value is what is remembered, and what may later be subtracted.
     fn add_to_latest(&mut self, amount: i64) {
         self.add(amount);
         if let Some(latest) = self.recent.last_mut() {
@@ -197,11 +183,10 @@ impl Count {
         }
     }
 
-    /// Forgets the requests before the latest `max`, except those whose first attempt may be on a node that is away, and those that
-    /// are open: one of two actors still has to subtract them.
+    /// Forgets all but the latest `max` requests. Keeps those whose first attempt may be on an unreachable node, and those that are open, meaning that one of two actors still has to subtract them.
     fn forget(&mut self, max: usize, edit: &Edit<'_>, is_open: impl Fn(u64) -> bool) {
         let old = |count: &Self| count.recent.len().saturating_sub(max);
-        // Earlier releases cannot read longer counts, and none arise while these are members.
+        // Older releases cannot read longer counts, and none arise while such nodes are members.
         let is_long = edit.limits.keeps_names || self.recent.len() > 2 * REQUESTS_MAX + 1;
         let room = if is_long { KEPT_REQUESTS_MAX } else { 2 * REQUESTS_MAX };
         if !edit.limits.keeps_names {
@@ -209,7 +194,7 @@ impl Count {
             let may_go = |recent: &mut RecentRequest| !is_open(recent.request) && !is_retry(recent.request);
             self.recent.extract_if(..old(self), may_go).for_each(drop);
         }
-        // The oldest names matter most, because a node stops counting when it has noticed that it is cut off.
+        // The oldest requests matter most, because a node stops counting once it notices that it is cut off.
         let excess = self.recent.len().saturating_sub(room);
         let end = old(self);
         self.recent.drain(end - excess..end);

@@ -6,15 +6,13 @@ use bytes::Bytes;
 use super::map::Field;
 use crate::version::{Dot, VersionVector};
 
-/// Deferred removes: the clients knew dots that this copy lacks. The removes are grouped by the missing dots. If an
-/// element arrives with a missing dot, it is removed then. Once all missing dots have arrived, the remove is complete,
-/// and is deleted.
+/// Removes whose clients had seen dots that this replica lacks, grouped by the missing dots. An element that arrives with one of those dots is removed on arrival. Once all missing dots have arrived, the remove is complete and is dropped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DeferredRemovals(pub BTreeMap<Vec<Dot>, BTreeSet<Removal>>);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Removal {
-    /// The fields that lead from the outermost map to the target. The path is empty for a set that is not in a map.
+    /// The path of fields from the outermost map to the target. Empty for a top-level set.
     pub path: Vec<Field>,
     pub removed: RemovalTarget,
 }
@@ -29,13 +27,13 @@ pub enum RemovalTarget {
     Flag,
 }
 
-/// The versions that have reached a record, beside those that the clock of its value contains.
+/// The versions that have reached a record, in addition to those in its value's clock.
 pub(super) struct Arrivals<'a> {
-    /// These were deleted, or replaced by plain values.
+    /// Versions that were deleted, or replaced by plain values.
     pub deleted: &'a VersionVector,
-    /// These are siblings of the value, and have written nothing into it.
+    /// Siblings of the value that have contributed nothing to it.
     pub staying: &'a [Dot],
-    /// These have made the value, or have expired.
+    /// Versions that were merged into the value, or have expired.
     pub replaced: &'a VersionVector,
 }
 
@@ -51,7 +49,7 @@ impl Arrivals<'_> {
         (!is_done).then_some(open)
     }
 
-    /// Checks whether no further content can come with `dot`.
+    /// Returns whether no more content can arrive under `dot`.
     fn is_settled(&self, dot: Dot, clock: &VersionVector) -> bool {
         let is_sibling = |sibling: &Dot| sibling.actor == dot.actor && sibling.counter >= dot.counter;
         clock.contains(dot) || self.deleted.contains_version_of(dot) || self.staying.iter().any(is_sibling)
@@ -86,8 +84,7 @@ impl DeferredRemovals {
         self.0.entry(missing.to_vec()).or_default().insert(removal);
     }
 
-    /// Deletes the removes whose dots have all arrived. Those that wait only for a renewal of expired content stay, because
-    /// they were acknowledged.
+    /// Drops the removes whose dots have all arrived. Those that are waiting only for a renewal of expired content stay, because they were acknowledged.
     pub(super) fn remove_arrived(&mut self, clock: &VersionVector, arrivals: &Arrivals<'_>) {
         self.0.retain(|dots, _| {
             let may_go = dots.iter().any(|&dot| arrivals.is_settled(dot, clock));

@@ -1,4 +1,4 @@
-//! Describes a large value by what distinguishes it from another one.
+//! Delta encoding of large values.
 
 use alloc::vec::Vec;
 
@@ -6,17 +6,15 @@ use super::form::Form;
 use super::{DataType, Removal};
 use crate::canonical::digest;
 
-/// A short way to write a [large](DataType::is_large) value for a reader that has the *base*. It has no meaning as a change: the
-/// reader gets exactly the writer's value, or nothing. So only whole states are merged.
+/// A compact encoding of a [large](DataType::is_large) value, for a reader that has the *base*. It is not an operation: the reader reconstructs exactly the writer's value, or nothing, so only full states are ever merged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Difference {
     pub base_digest: u128,
     pub result_digest: u128,
-    /// This has the clock and the deferred removes of the result, and those of its elements and fields that the base lacks or has
-    /// in another form.
+    /// The result's clock and deferred removes, and those of its elements and fields that are new or differ from the base.
     pub changed: DataType,
-    /// The result lacks these elements and fields of the base.
+    /// The elements and fields of the base that the result lacks.
     pub removed: Vec<Removal>,
 }
 
@@ -27,7 +25,7 @@ impl Difference {
 }
 
 impl DataType {
-    /// Returns `None` unless both values are large, and have most of their content in common.
+    /// Returns the delta from `base`, or `None` unless both values are large and share most of their content.
     pub fn difference_from(&self, base: &Self) -> Option<Difference> {
         let Form::Large(new) = &self.state else { return None };
         let Form::Large(old) = &base.state else { return None };
@@ -36,7 +34,7 @@ impl DataType {
         Some(Difference::new([digest(base), digest(self)], changed, removed))
     }
 
-    /// Estimates the size of the [difference](Self::difference_from) from `base`, or returns the whole size if there can be none.
+    /// Estimates the size of the [delta](Self::difference_from) from `base`, or returns the full size if no delta is possible.
     #[doc(hidden)]
     pub fn differing_bytes(&self, base: &Self) -> u64 {
         match (&self.state, &base.state) {
@@ -45,12 +43,12 @@ impl DataType {
         }
     }
 
-    /// Returns a number that large values have in common if they share the memory of their common content.
+    /// Returns an ID that is equal for large values that share their common content in memory.
     pub(crate) fn origin(&self) -> usize {
         if let Form::Large(large) = &self.state { large.origin() } else { 0 }
     }
 
-    /// Returns the value that `difference` describes, or `None` if this value is not its base, or the difference is damaged.
+    /// Applies a delta. Returns `None` if this value is not its base, or the delta is corrupt.
     pub fn with_difference(&self, difference: &Difference) -> Option<Self> {
         let Difference { base_digest, result_digest, changed, removed } = difference;
         let Form::Large(base) = &self.state else { return None };

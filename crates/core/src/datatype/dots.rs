@@ -4,9 +4,7 @@ use alloc::vec::Vec;
 use super::{Flag, Map, Set};
 use crate::version::{Dot, VersionVector};
 
-/// A part of a value that exists as long as at least one of its dots exists. Almeida, Shoker and Baquero (section 7)
-/// call this a *dot store*. Two copies are merged together with the clocks of their values. If the clock of one copy
-/// contains a dot that this copy does not have, the dot was removed there.
+/// A part of a value that exists as long as at least one of its dots does, as defined by Almeida, Shoker and Baquero (section 7). Merging two copies takes the clocks of their values: a dot that is in a copy's clock but not in the copy was removed there.
 pub(super) trait DotStore {
     /// Merges two copies. `clock` belongs to the value that contains this copy, and `other_clock` to the value that
     /// contains `other`.
@@ -28,7 +26,7 @@ impl DotSet {
         &self.0
     }
 
-    /// Replaces all dots with `dot`, whose writer knows all of them.
+    /// Replaces all dots with `dot`, whose writer has seen all of them.
     pub(super) fn replace(&mut self, dot: Dot) {
         self.0.clear();
         self.0.push(dot);

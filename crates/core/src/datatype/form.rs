@@ -1,4 +1,4 @@
-//! Chooses the form in which a value keeps its state. The choice depends only on the state, so equal states have equal forms.
+//! The in-memory representation of a value's state. It depends only on the state, so equal states have equal representations.
 
 use alloc::borrow::Cow;
 use core::fmt;
@@ -39,7 +39,7 @@ impl Form {
         }
     }
 
-    /// `select` must choose everything that `change` reads or changes.
+    /// Runs `change` on the state. `select` must cover everything that it reads or modifies.
     pub fn change<R>(
         &mut self,
         select: impl FnOnce(&mut Selection),
@@ -53,7 +53,7 @@ impl Form {
         result
     }
 
-    /// Both must have the same kind.
+    /// Merges two states, which must be of the same kind.
     #[must_use]
     pub fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         let merge = |own: &State, other: &State| own.merge(clock, other, other_clock);

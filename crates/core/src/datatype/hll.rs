@@ -1,7 +1,6 @@
-//! Estimates the number of distinct elements that were added, with HyperLogLog (Flajolet, Fusy, Gandouet, Meunier, 2007).
+//! HyperLogLog (Flajolet, Fusy, Gandouet, Meunier, 2007), which estimates the number of distinct elements added.
 //!
-//! This module contains the registers, and operations that are exact. The estimate itself needs floating-point
-//! numbers, so it is computed outside the core, for the response to the client.
+//! This module has only the registers and the exact operations. The estimate needs floating point, so it is computed outside the core when responding to the client.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -9,11 +8,11 @@ use core::fmt;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// This gives 16 registers.
+/// The lowest precision: 16 registers.
 pub const PRECISION_MIN: u8 = 4;
-/// This gives 65,536 registers with one byte each.
+/// The highest precision: 65,536 registers of one byte each.
 pub const PRECISION_MAX: u8 = 16;
-/// Riak has the same default. Its 16,384 registers give an error of 0.8 %.
+/// The same default as in Riak: 16,384 registers, for an error of 0.8 %.
 pub const PRECISION_DEFAULT: u8 = 14;
 
 /// The registers of a HyperLogLog. The hash of an element selects one of the 2^precision registers. A register contains
@@ -25,14 +24,13 @@ pub struct Hll {
 }
 
 impl Hll {
-    /// `precision` is limited to the range [`PRECISION_MIN`]`..=`[`PRECISION_MAX`].
+    /// Creates an empty HyperLogLog. `precision` is clamped to [`PRECISION_MIN`]`..=`[`PRECISION_MAX`].
     pub fn new(precision: u8) -> Self {
         let precision = precision.clamp(PRECISION_MIN, PRECISION_MAX);
         Self { precision, registers: vec![0; 1 << precision] }
     }
 
-    /// Creates a HyperLogLog from its registers. It returns `None` if their number or one of their values is
-    /// impossible.
+    /// Creates a HyperLogLog from its registers. Returns `None` if their number or any of their values is invalid.
     pub fn from_registers(registers: Vec<u8>) -> Option<Self> {
         let precision = u8::try_from(registers.len().checked_ilog2()?).ok()?;
         let fits = registers.len() == 1 << precision
@@ -59,7 +57,7 @@ impl Hll {
         self.registers[index] = self.registers[index].max(rank as u8);
     }
 
-    /// Returns a HyperLogLog with the elements of both. It has the lower precision of the two.
+    /// Returns the union of the two, at the lower of their precisions.
     #[must_use]
     pub(super) fn merge(&self, other: &Self) -> Self {
         let precision = self.precision.min(other.precision);
@@ -81,7 +79,7 @@ impl Hll {
         let spare = self.precision - precision;
         let mut reduced = Self::new(precision);
         for (index, &rank) in self.registers.iter().enumerate().filter(|(_, rank)| **rank > 0) {
-            // Several registers become one. The bits that selected one of them are now the first of the remaining bits.
+            // Several registers collapse into one. The bits that distinguished them become the first of the remaining bits.
             let rest = (index & ((1 << spare) - 1)) as u32;
             let leading = rest.leading_zeros() - (32 - u32::from(spare));
             let rank = if rest == 0 { spare + rank } else { leading as u8 + 1 };

@@ -1,8 +1,6 @@
-//! Keeps a large set or map so that a change costs what it changes.
+//! Large sets and maps, stored so that the cost of an operation is proportional to what it changes.
 //!
-//! The state is a [tree](tree) of [parts](part). No rule of the data types is written twice: an operation
-//! [selects](selection) the few parts that it concerns, runs on them as on a small [`State`], and puts the result back. A merge
-//! selects the parts that differ, because it leaves a part as it is if both sides have it.
+//! The state is a [tree](tree) of [parts](part). The CRDT logic is not duplicated here: an operation [selects](selection) the few parts that it touches, runs on them as on a small [`State`], and writes the result back. A merge selects only the parts that differ, because it leaves identical parts unchanged.
 
 #[cfg(test)]
 mod laws;
@@ -28,10 +26,10 @@ use crate::version::Dot;
 pub struct LargeState {
     pub kind: Kind,
     tree: Tree,
-    /// The states that have come from one another have the same allocation here, and share their common parts.
+    /// Shared by states that were derived from one another, and so share their common parts.
     origin: Arc<()>,
-    /// The state in one piece exists only after a caller has asked for a reference to it.
-    whole: OnceBox<State>,
+    /// The materialized state, built only when a caller asks for a reference to it.
+    materialized: OnceBox<State>,
 }
 
 impl Clone for LargeState {
@@ -41,10 +39,10 @@ impl Clone for LargeState {
 }
 
 impl LargeState {
-    /// `state` must be a set, a set that only grows, or a map.
+    /// `state` must be a set, a grow-only set or a map.
     pub fn new(state: &State) -> Self {
         let tree = Tree::default().edited(split(state).into_iter().map(Edit::Put));
-        Self { kind: state.kind(), tree, origin: Arc::new(()), whole: OnceBox::new() }
+        Self { kind: state.kind(), tree, origin: Arc::new(()), materialized: OnceBox::new() }
     }
 
     pub fn digest(&self) -> u128 {
@@ -64,10 +62,10 @@ impl LargeState {
     }
 
     pub fn state(&self) -> &State {
-        self.whole.get_or_init(|| Box::new(self.to_state()))
+        self.materialized.get_or_init(|| Box::new(self.to_state()))
     }
 
-    /// Runs `change` on a state with those parts that `select` chooses.
+    /// Runs `change` on a state that consists of the parts chosen by `select`.
     pub fn change<R>(
         &mut self,
         select: impl FnOnce(&mut Selection),
@@ -81,7 +79,7 @@ impl LargeState {
         result
     }
 
-    /// `merge` gets the parts in which the two states differ.
+    /// Calls `merge` with only the parts in which the two states differ.
     #[must_use]
     pub fn merge(&self, other: &Self, merge: impl FnOnce(&State, &State) -> State) -> Self {
         let mut selection = Selection::new(&self.tree);
@@ -90,11 +88,10 @@ impl LargeState {
         self.with_excerpt(places, &merge(&self.excerpt(places), &other.excerpt(places)))
     }
 
-    /// Returns the parts that are new or changed since `base`, and the places of those that are gone. The result is `None` if it
-    /// would not be much smaller than the whole state.
+    /// Returns the parts that are new or changed since `base`, and removals for those that are gone. Returns `None` if that would not be much smaller than the full state.
     pub fn changes_since(&self, base: &Self) -> Option<(State, Vec<Removal>)> {
         let [new, mut old] = self.tree.differences(&base.tree);
-        old.retain(|part| new.binary_search_by(|it| it.place.cmp(&part.place)).is_err());
+        old.retain(|part| new.binary_search_by(|other| other.place.cmp(&part.place)).is_err());
         let bytes: u64 = new.iter().chain(&old).map(|part| part.totals().size_bytes).sum();
         if bytes > self.totals().size_bytes / 2 {
             return None;
@@ -113,7 +110,7 @@ impl LargeState {
         Arc::as_ptr(&self.origin).addr()
     }
 
-    /// Does the opposite of [`changes_since`](Self::changes_since). The result is `None` if the changes give no valid state.
+    /// The inverse of [`changes_since`](Self::changes_since). Returns `None` if the changes do not yield a valid state.
     pub fn with_changes(&self, changed: &State, removed: &[Removal]) -> Option<Self> {
         let places: Vec<Place> = removed.iter().map(place_of).collect();
         let puts = split(changed).into_iter().map(Edit::Put);
@@ -141,11 +138,11 @@ impl LargeState {
     }
 
     fn with_tree(&self, tree: Tree) -> Self {
-        Self { kind: self.kind, tree, origin: Arc::clone(&self.origin), whole: OnceBox::new() }
+        Self { kind: self.kind, tree, origin: Arc::clone(&self.origin), materialized: OnceBox::new() }
     }
 }
 
-/// Returns a part for each field among `places` that `tree` lacks although it has content of the field.
+/// Returns a part for each field among `places` that is missing from `tree` although the field's content is there.
 fn missing_containers<'a>(tree: &Tree, places: impl IntoIterator<Item = &'a Place>) -> Vec<Arc<Part>> {
     let is_missing = |place: &&Place| {
         let next = tree.parts_from(place).next();

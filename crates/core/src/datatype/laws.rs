@@ -1,4 +1,4 @@
-//! Runs random histories on three stores that sometimes exchange their states.
+//! Property tests that run random histories on three stores that occasionally exchange their states.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -19,7 +19,7 @@ use crate::time::WallTime;
 use crate::version::{Actor, Context, Dot, Expiry, Policy, Value, VersionVector};
 
 const STORES: usize = 3;
-/// The number of different requests in the test for counters. It is small enough for counters to remember all of them.
+/// The number of distinct requests in the counter test, small enough for counters to remember all of them.
 const REQUESTS: u8 = 24;
 
 struct World {
@@ -32,7 +32,7 @@ struct World {
 }
 
 impl Default for World {
-    /// Limits pasts to a few entries, so that replaced versions come back as false siblings.
+    /// Limits causal histories to a few entries, so that superseded versions reappear as false siblings.
     fn default() -> Self {
         let records = Default::default();
         Self { records, contexts: Vec::new(), minted: 0, requests: 0, past_entries_max: 4 }
@@ -42,14 +42,14 @@ impl Default for World {
 impl World {
     fn coordinate(
         &mut self,
-        at: usize,
+        store: usize,
         request: RequestId,
         value: WriteContent,
         context: Context,
     ) -> Option<Dot> {
         self.minted += 1;
         let mint =
-            Actor { node: NodeId(at as u64 + 1), store: StoreId(at as u64), boot: 1, sequence: self.minted };
+            Actor { node: NodeId(store as u64 + 1), store: StoreId(store as u64), boot: 1, sequence: self.minted };
         let update = Update::Coordinate {
             write: Arc::new(Write {
                 request,
@@ -66,17 +66,17 @@ impl World {
             policy: Policy::KeepSiblings,
             flaw: None,
         };
-        let (record, change) = update.apply(Some(&self.records[at])).ok()?;
-        self.records[at] = record.unwrap();
-        self.contexts.push(self.records[at].siblings.context());
+        let (record, change) = update.apply(Some(&self.records[store])).ok()?;
+        self.records[store] = record.unwrap();
+        self.contexts.push(self.records[store].siblings.context());
         change.dot
     }
 
-    fn change(&mut self, at: usize, op: Op, context: Option<Context>) -> Option<Dot> {
+    fn change(&mut self, store: usize, op: Op, context: Option<Context>) -> Option<Dot> {
         self.requests += 1;
         let request = RequestId(u128::from(self.requests) << 64);
         self.coordinate(
-            at,
+            store,
             request,
             WriteContent::Changed(Arc::new(Mutation { op, context })),
             Context::EMPTY,
@@ -90,27 +90,27 @@ impl World {
         self.records[to] = record.unwrap();
     }
 
-    fn value(&self, at: usize, kind: Kind) -> DataType {
-        let held = MergedValue::of(&self.records[at].siblings, kind).value;
+    fn value(&self, store: usize, kind: Kind) -> DataType {
+        let held = MergedValue::of(&self.records[store].siblings, kind).value;
         held.map_or_else(|| DataType::new(kind), |value| (*value).clone())
     }
 
-    /// Lets all stores exchange their states until they agree. It returns the value that they agree on.
+    /// Exchanges states between all stores until they agree, and returns the agreed value.
     fn converge(&mut self, kind: Kind) -> DataType {
         for _ in 0..2 {
             for from in 0..STORES {
                 (0..STORES).for_each(|to| self.send(from, to));
             }
         }
-        let values: Vec<DataType> = (0..STORES).map(|at| self.value(at, kind)).collect();
+        let values: Vec<DataType> = (0..STORES).map(|store| self.value(store, kind)).collect();
         assert_eq!(values[0], values[1]);
         assert_eq!(values[1], values[2]);
         values[0].clone()
     }
 
     fn context(&self, n: u8) -> Option<Context> {
-        let at = usize::from(n).checked_rem(self.contexts.len())?;
-        Some(self.contexts[at].clone())
+        let store = usize::from(n).checked_rem(self.contexts.len())?;
+        Some(self.contexts[store].clone())
     }
 }
 
@@ -148,24 +148,24 @@ fn op(kind: Kind, n: u8) -> Op {
 
 const KINDS: [Kind; 5] = [Kind::Counter, Kind::Set, Kind::Map, Kind::Hll, Kind::GSet];
 
-/// The number of a store, the action there, and the argument of the action.
+/// The index of a store, the action to take there, and its argument.
 type Step = (u8, u8, u8);
 
 fn run(kind: Kind, steps: &[Step]) -> World {
     let mut world = World::default();
-    for &(at, action, n) in steps {
-        let at = usize::from(at) % STORES;
+    for &(store, action, n) in steps {
+        let store = usize::from(store) % STORES;
         match action % 8 {
-            0 | 1 => world.send(usize::from(n) % STORES, at),
+            0 | 1 => world.send(usize::from(n) % STORES, store),
             2 => {
                 let context = world.context(n);
-                world.change(at, op(kind, action), context);
+                world.change(store, op(kind, action), context);
             }
             3 if n < 40 => {
-                let context = world.records[at].siblings.context();
-                world.coordinate(at, RequestId(n.into()), Value::Tombstone.into(), context);
+                let context = world.records[store].siblings.context();
+                world.coordinate(store, RequestId(n.into()), Value::Tombstone.into(), context);
             }
-            _ => _ = world.change(at, op(kind, n), None),
+            _ => _ = world.change(store, op(kind, n), None),
         }
     }
     world
@@ -175,7 +175,7 @@ cartwheel_laws::laws! {
     fn merging_is_commutative_associative_and_idempotent(kind: u8, steps: Vec<Step>) -> bool {
         let kind = KINDS[usize::from(kind) % KINDS.len()];
         let world = run(kind, &steps);
-        let [a, b, c] = [0, 1, 2].map(|at| world.value(at, kind));
+        let [a, b, c] = [0, 1, 2].map(|store| world.value(store, kind));
         a.merge(&b) == b.merge(&a)
             && a.merge(&b).merge(&c) == a.merge(&b.merge(&c))
             && a.merge(&a) == a
@@ -186,7 +186,7 @@ cartwheel_laws::laws! {
         let kind = KINDS[usize::from(kind) % KINDS.len()];
         let mut world = run(kind, &steps);
         let agreed = world.converge(kind);
-        // All dots that any client knew have arrived.
+        // All dots that any client had seen have arrived.
         agreed.deferred().is_empty()
     }
 
@@ -196,56 +196,56 @@ cartwheel_laws::laws! {
         let before = world.converge(kind);
         let is_accepted = world.change(0, op(kind, 6), None).is_some();
         let after = world.value(0, kind);
-        let values = world.records[0].siblings.versions().iter().filter(|it| it.value != Value::Tombstone);
+        let values = world.records[0].siblings.versions().iter().filter(|version| version.value != Value::Tombstone);
         !is_accepted || (values.count() == 1 && after.clock().covers(before.clock()))
     }
 
-    /// This holds after any number of retries at any store.
+    /// Holds after any number of retries at any store.
     fn a_request_counts_once(steps: Vec<Step>) -> bool {
         let mut world = World::default();
         let mut counted = BTreeMap::new();
-        for (at, action, n) in steps {
-            let at = usize::from(at) % STORES;
+        for (store, action, n) in steps {
+            let store = usize::from(store) % STORES;
             if action % 4 == 0 {
-                world.send(usize::from(n) % STORES, at);
+                world.send(usize::from(n) % STORES, store);
                 continue;
             }
             let request = n % REQUESTS;
             let amount = i64::from(request) * 7 - 50;
             let mutation = Mutation { op: Op::Counter(amount), context: None };
-            world.coordinate(at, RequestId(request.into()), WriteContent::Changed(Arc::new(mutation)), Context::EMPTY);
+            world.coordinate(store, RequestId(request.into()), WriteContent::Changed(Arc::new(mutation)), Context::EMPTY);
             counted.insert(request, i128::from(amount));
         }
         let State::Counter(counter) = world.converge(Kind::Counter).state().clone() else { return false };
         // At its next change, each store subtracts the requests that another store has also counted.
         let sum = counted.values().sum::<i128>();
         let before = counter.value();
-        for at in 0..STORES {
-            world.change(at, Op::Counter(1), None);
+        for store in 0..STORES {
+            world.change(store, Op::Counter(1), None);
         }
         let State::Counter(counter) = world.converge(Kind::Counter).state().clone() else { return false };
         before == sum && counter.value() == sum + 3
     }
 
-    /// An element exists if at least one of its adds was unknown to the clients of all removes.
+    /// An element exists if at least one of its adds was not observed by any remove.
     fn an_add_survives_if_no_remove_knew_it(steps: Vec<Step>) -> TestResult {
         let mut world = World::default();
         let mut adds: Vec<(Bytes, Dot)> = Vec::new();
         let mut removes: Vec<(Bytes, VersionVector)> = Vec::new();
-        for (at, action, n) in steps {
-            let at = usize::from(at) % STORES;
+        for (store, action, n) in steps {
+            let store = usize::from(store) % STORES;
             match action % 4 {
-                0 => world.send(usize::from(n) % STORES, at),
+                0 => world.send(usize::from(n) % STORES, store),
                 1 | 2 => {
                     let op = Op::Set(SetOp { adds: vec![element(n)], removes: vec![] });
-                    let Some(dot) = world.change(at, op, None) else { return TestResult::failed() };
+                    let Some(dot) = world.change(store, op, None) else { return TestResult::failed() };
                     adds.push((element(n), dot));
                 }
                 _ => {
                     let context = if action & 4 == 0 { None } else { world.context(n) };
-                    let seen = context.clone().unwrap_or(Context(world.value(at, Kind::Set).clock().clone())).0;
+                    let seen = context.clone().unwrap_or(Context(world.value(store, Kind::Set).clock().clone())).0;
                     let op = Op::Set(SetOp { adds: vec![], removes: vec![element(action / 8)] });
-                    if world.change(at, op, context).is_some() {
+                    if world.change(store, op, context).is_some() {
                         removes.push((element(action / 8), seen));
                     }
                 }
@@ -259,45 +259,44 @@ cartwheel_laws::laws! {
         TestResult::from_bool(set.elements().cloned().collect::<BTreeSet<_>>() == expected)
     }
 
-    /// A remove is not deferred if the store has everything that its client knew. This holds for any plain siblings.
+    /// A remove is not deferred if the store has everything that its client had seen, whatever plain siblings exist.
     fn a_remove_with_the_context_of_the_same_store_is_not_deferred(kind: bool, steps: Vec<Step>) -> bool {
         let kind = if kind { Kind::Set } else { Kind::Map };
         let mut world = World { past_entries_max: 100, ..World::default() };
-        for (at, action, n) in steps {
-            let at = usize::from(at) % STORES;
+        for (store, action, n) in steps {
+            let store = usize::from(store) % STORES;
             match action % 4 {
-                0 => world.send(usize::from(n) % STORES, at),
+                0 => world.send(usize::from(n) % STORES, store),
                 1 => {
                     let request = RequestId(world.minted.into());
-                    world.coordinate(at, request, Value::Data(element(n)).into(), Context::EMPTY);
+                    world.coordinate(store, request, Value::Data(element(n)).into(), Context::EMPTY);
                 }
-                2 => _ = world.change(at, op(kind, n), None),
+                2 => _ = world.change(store, op(kind, n), None),
                 _ => {
-                    let context = world.records[at].siblings.context();
-                    world.change(at, op(kind, n), Some(context));
+                    let context = world.records[store].siblings.context();
+                    world.change(store, op(kind, n), Some(context));
                 }
             }
         }
-        (0..STORES).all(|at| world.value(at, kind).deferred().is_empty())
+        (0..STORES).all(|store| world.value(store, kind).deferred().is_empty())
     }
 
-    /// Dots that a plain value has replaced never arrive, so no remove may wait for them. Once all stores have
-    /// exchanged their states, and the key was changed, no remove is deferred.
+    /// Dots superseded by a plain value never arrive, so no remove may wait for them. Once all stores have exchanged their states and the key has been modified, no remove is deferred.
     fn no_remove_waits_for_replaced_dots(kind: bool, steps: Vec<Step>) -> bool {
         let kind = if kind { Kind::Set } else { Kind::Map };
         let mut world = World { past_entries_max: 100, ..World::default() };
-        for (at, action, n) in steps {
-            let at = usize::from(at) % STORES;
+        for (store, action, n) in steps {
+            let store = usize::from(store) % STORES;
             let context = world.context(n);
             match action % 6 {
-                0 => world.send(usize::from(n) % STORES, at),
+                0 => world.send(usize::from(n) % STORES, store),
                 1 => {
                     let value = if n % 4 == 0 { Value::Tombstone } else { Value::Data(element(n)) };
                     let request = RequestId(world.minted.into());
-                    world.coordinate(at, request, value.into(), context.unwrap_or_default());
+                    world.coordinate(store, request, value.into(), context.unwrap_or_default());
                 }
-                2 | 3 => _ = world.change(at, op(kind, action), context),
-                _ => _ = world.change(at, op(kind, n), None),
+                2 | 3 => _ = world.change(store, op(kind, action), context),
+                _ => _ = world.change(store, op(kind, n), None),
             }
         }
         world.converge(kind);
@@ -310,21 +309,21 @@ cartwheel_laws::laws! {
         let mut world = World { past_entries_max: 100, ..World::default() };
         let mut adds: Vec<(Bytes, Dot)> = Vec::new();
         let mut replaced: Vec<VersionVector> = Vec::new();
-        for (at, action, n) in steps {
-            let at = usize::from(at) % STORES;
+        for (store, action, n) in steps {
+            let store = usize::from(store) % STORES;
             match action % 4 {
-                0 => world.send(usize::from(n) % STORES, at),
+                0 => world.send(usize::from(n) % STORES, store),
                 1 => {
                     let value = if n % 2 == 0 { Value::Tombstone } else { Value::Data(element(n)) };
                     let request = RequestId(world.minted.into());
 let context = world.context(n / 2);
                     let seen = context.unwrap_or_default();
-                    world.coordinate(at, request, value.into(), seen.clone());
+                    world.coordinate(store, request, value.into(), seen.clone());
                     replaced.push(seen.0);
                 }
                 _ => {
                     let op = Op::Set(SetOp { adds: vec![element(n)], removes: vec![] });
-                    let Some(dot) = world.change(at, op, None) else { return TestResult::failed() };
+                    let Some(dot) = world.change(store, op, None) else { return TestResult::failed() };
                     adds.push((element(n), dot));
                 }
             }
@@ -335,22 +334,21 @@ let context = world.context(n / 2);
         TestResult::from_bool(set.elements().cloned().collect::<BTreeSet<_>>() == expected)
     }
 
-    /// Plain values remain siblings of a data type. A change to the data type never replaces one that its client did
-    /// not know.
+    /// Plain values remain siblings of a data type. An operation on the data type never supersedes one that its client had not seen.
     fn plain_siblings_survive_changes(steps: Vec<Step>) -> bool {
         let mut world = World { past_entries_max: 100, ..World::default() };
         let mut plain = BTreeSet::new();
-        for (at, action, n) in steps {
-            let at = usize::from(at) % STORES;
+        for (store, action, n) in steps {
+            let store = usize::from(store) % STORES;
             match action % 4 {
-                0 => world.send(usize::from(n) % STORES, at),
+                0 => world.send(usize::from(n) % STORES, store),
                 1 => {
                     let minted = world.minted;
 let value = Value::Data(element(n));
-                    world.coordinate(at, RequestId(minted.into()), value.into(), Context::EMPTY);
+                    world.coordinate(store, RequestId(minted.into()), value.into(), Context::EMPTY);
                     plain.insert(minted);
                 }
-                _ => _ = world.change(at, Op::Counter(1), None),
+                _ => _ = world.change(store, Op::Counter(1), None),
             }
         }
         world.converge(Kind::Counter);

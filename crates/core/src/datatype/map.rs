@@ -10,12 +10,11 @@ use super::register::{Flag, Register};
 use super::set::Set;
 use crate::version::{Dot, VersionVector};
 
-/// The kind of its value is part of a field's name. A remove of a field affects only the changes that its client knew.
-/// A concurrent change to the field survives.
+/// An observed-remove map. Removing a field affects only the changes that the client had seen, so a concurrent change to the field survives.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Map(pub BTreeMap<Field, Entry>);
 
-/// Two fields with the same name are different if their kinds are different.
+/// The key of a map entry. Fields with the same name but different kinds are distinct.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Field {
     pub name: Bytes,
@@ -34,7 +33,7 @@ pub enum FieldKind {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// The dots of the latest changes. They keep a field whose value is empty, such as a set without elements.
+    /// The dots of the latest changes. They keep a field alive even if its value is empty, such as a set without elements.
     pub presence: DotSet,
     pub value: FieldValue,
 }
@@ -94,7 +93,7 @@ impl FieldValue {
 }
 
 impl Map {
-    /// Marks `field` as changed by `dot`, and creates the field if necessary. The function returns its value.
+    /// Marks `field` as changed by `dot`, creating it if necessary, and returns its value.
     pub(super) fn touch(&mut self, dot: Dot, field: Field) -> &mut FieldValue {
         let kind = field.kind;
         let entry =
@@ -107,7 +106,7 @@ impl Map {
         self.0.remove(field).map(|_| ()).ok_or_else(|| Refusal::NoField(field.clone()))
     }
 
-    /// Removes the target at the end of `path`, as far as it was written by dots in `seen`.
+    /// Removes whatever the dots in `seen` wrote to the target at the end of `path`.
     pub(super) fn remove_known(&mut self, path: &[Field], removed: &RemovalTarget, seen: &VersionVector) {
         let Some((field, rest)) = path.split_first() else { return };
         let Some(entry) = self.0.get_mut(field) else { return };
@@ -123,7 +122,7 @@ impl Map {
         }
     }
 
-    /// Counts this map as one level.
+    /// Returns the nesting depth, counting this map as one level.
     pub fn depth(&self) -> usize {
         let nested = |entry: &Entry| if let FieldValue::Map(map) = &entry.value { map.depth() } else { 0 };
         1 + self.0.values().map(nested).max().unwrap_or(0)
@@ -161,7 +160,7 @@ impl DotStore for Entry {
 }
 
 impl DotStore for FieldValue {
-    /// The values always have the same kind, because it is part of the field's name.
+    /// The values are always of the same kind, because the kind is part of the [`Field`].
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         match (self, other) {
             (Self::Counter(own), Self::Counter(other)) => Self::Counter(own.merge(clock, other, other_clock)),

@@ -7,20 +7,18 @@ use crate::version::{Dot, Siblings, Value, VersionVector};
 
 /// The result of merging all siblings of one kind of data type.
 ///
-/// All versions of that kind are merged. A delete beside them removes the elements that its client knew, and concurrent changes
-/// survive it. So does a plain value. Plain values and data types of another kind remain siblings, as in Riak.
+/// All versions of that kind are merged. A sibling delete or plain value removes the elements that its client had seen, and concurrent changes survive it. Plain values and data types of another kind remain siblings, as in Riak.
 ///
 /// The tombstone of an expired value removes nothing, because another home may have renewed that value in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MergedValue {
-    /// `None`: there is no version of this kind, for example because the value was deleted.
+    /// `None` if there is no version of this kind, for example because the value was deleted.
     pub value: Option<Arc<DataType>>,
-    /// The dots that deletes and plain values have replaced.
+    /// The dots superseded by deletes and plain values.
     deleted: VersionVector,
-    /// The versions that the next change replaces, and their pasts: the merged ones, and the expired ones.
+    /// The versions that the next change supersedes (the merged and the expired ones), with their causal histories.
     replaced: VersionVector,
-    /// The dots of the versions that stay beside the next change. Deletes are among them, because they must outlast a value
-    /// that expires.
+    /// The dots of the versions that remain siblings of the next change. These include deletes, which must outlast a value that expires.
     staying: Vec<Dot>,
 }
 
@@ -45,7 +43,7 @@ impl MergedValue {
             result.replaced.insert(version.dot);
         }
         if let Some(mut value) = result.value.take_if(|_| !result.staying.is_empty()) {
-            Arc::make_mut(&mut value).meet_siblings(&result.arrivals());
+            Arc::make_mut(&mut value).apply_siblings(&result.arrivals());
             result.value = Some(value);
         }
         result
@@ -71,7 +69,7 @@ impl MergedValue {
         });
     }
 
-    /// Returns the value of the next version. `edit` has the dot of that version.
+    /// Returns the value of the next version, whose dot is in `edit`.
     pub(crate) fn updated(&self, edit: Edit<'_>) -> Result<DataType, Refusal> {
         let mut value =
             self.value.as_deref().cloned().unwrap_or_else(|| DataType::new(edit.mutation.op.kind()));
@@ -80,8 +78,7 @@ impl MergedValue {
         Ok(value)
     }
 
-    /// Returns the dot for the content that the version `dot` writes. With it, the clock gets all earlier dots of its actor, so none
-    /// of them may belong to expired content.
+    /// Returns the dot for the content written by the version `dot`. Adding it to the clock also covers all earlier dots of its actor, so none of those may belong to expired content.
     fn content_dot(&self, clock: &VersionVector, dot: Dot) -> Dot {
         let lane = dot.actor;
         let previous = self.replaced.counter(lane);
@@ -98,7 +95,7 @@ impl MergedValue {
         &self.staying
     }
 
-    /// Returns the past of a version that replaces the merged and the expired versions, as far as it can without the others.
+    /// Returns the causal history of a version that supersedes the merged and the expired versions, as far as that is possible without covering the others.
     pub(crate) fn past(&self) -> VersionVector {
         let before_staying = |dot: &Dot| {
             let staying = self.staying.iter().filter(|staying| staying.actor == dot.actor);

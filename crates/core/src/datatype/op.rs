@@ -12,7 +12,7 @@ pub enum Kind {
     Set,
     Map,
     Hll,
-    /// A set that only grows.
+    /// A grow-only set.
     GSet,
 }
 
@@ -20,37 +20,36 @@ pub enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Mutation {
     pub op: Op,
-    /// The versions that the client knew. Only elements from these versions are removed. `None`: elements are removed
-    /// whatever version they are from.
+    /// The versions that the client has seen. Only their elements are removed. With `None`, elements are removed regardless of version.
     pub context: Option<Context>,
 }
 
-/// The variant determines the kind of the data type.
+/// An operation on a data type. The variant determines the data type's kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Op {
     Counter(i64),
     Set(SetOp),
     Map(MapOp),
     Hll {
-        /// The precision that is set for the bucket. A value with a higher precision is reduced to it.
+        /// The bucket's precision. A value with a higher precision is reduced to it.
         precision: u8,
         adds: Vec<Bytes>,
     },
     GSet(Vec<Bytes>),
 }
 
-/// Elements are first added, then removed.
+/// An operation on a set. Adds are applied before removes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SetOp {
     pub adds: Vec<Bytes>,
     pub removes: Vec<Bytes>,
 }
 
-/// Fields are first removed, then updated in the given order.
+/// An operation on a map. Removes are applied first, then the updates in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct MapOp {
     pub removes: Vec<Field>,
-    /// The fields to change, by name. The change determines the kind of the field.
+    /// The fields to update, by name. The operation determines the field's kind.
     pub updates: Vec<(Bytes, FieldOp)>,
 }
 
@@ -69,14 +68,14 @@ pub enum FlagOp {
     Disable,
 }
 
-/// A refused operation does not change the value.
+/// Why an operation was rejected. The value is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Refusal {
     /// The element to remove does not exist. This is an error only without a context.
     NoElement(Bytes),
     /// The field to remove does not exist. This is an error only without a context.
     NoField(Field),
-    /// `max` is [`DEPTH_MAX`](super::DEPTH_MAX).
+    /// Maps are nested deeper than `max`, which is [`DEPTH_MAX`](super::DEPTH_MAX).
     TooDeep { max: usize },
     /// The operation would add a deferred remove beyond [`DEFERRED_MAX`](super::DEFERRED_MAX).
     TooManyDeferred { max: usize },
@@ -114,7 +113,7 @@ impl Op {
             || self.any_field(|op| matches!(op, FieldOp::Map(op) if removes(op)))
     }
 
-    /// Returns whether `is_wanted` holds for the change of any field, at any depth.
+    /// Returns whether `is_wanted` holds for the operation on any field, at any depth.
     pub(super) fn any_field(&self, is_wanted: impl Fn(&FieldOp) -> bool) -> bool {
         matches!(self, Self::Map(op) if op.any_field(&is_wanted))
     }
@@ -124,7 +123,7 @@ impl Op {
         if let Self::Map(op) = self { op.depth() } else { 0 }
     }
 
-    /// Returns a copy in which `convert` has replaced every element and every assigned value.
+    /// Returns a copy with `convert` applied to every element and register value.
     #[must_use]
     pub fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
         match self {
@@ -213,13 +212,13 @@ fn total(elements: &[Bytes]) -> u64 {
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoElement(element) => write!(f, "the element {element:?} is not there to be removed"),
+            Self::NoElement(element) => write!(f, "cannot remove the element {element:?}: it is not present"),
             Self::NoField(Field { name, kind }) => {
-                write!(f, "the {kind:?} {name:?} is not there to be removed")
+                write!(f, "cannot remove the {kind:?} {name:?}: it is not present")
             }
             Self::TooDeep { max } => write!(f, "maps are nested deeper than {max}"),
             Self::TooManyDeferred { max } => {
-                write!(f, "{max} removes already wait for what their clients had been shown")
+                write!(f, "{max} removes already wait for changes that their clients had seen")
             }
             Self::TooLarge { bytes, max } => write!(
                 f,

@@ -7,21 +7,19 @@ use super::{FieldOp, Op};
 use crate::time::WallTime;
 use crate::version::{Dot, VersionVector};
 
-/// No actor gets this far by counting, and every clock is past it: 13 days, in microseconds since 1970.
+/// Counters from here up are timestamps. No actor gets this far by counting, and every clock is past it (13 days after 1970, in microseconds).
 const TIMED_COUNTER_MIN: u64 = 1 << 40;
 
-/// A value that is always assigned as a whole. Concurrent assignments are all kept until the next assignment replaces
-/// them. Clients get the latest one, as in Riak.
+/// A value that is always assigned as a whole. Concurrent assignments are all kept until the next one supersedes them, and clients get the latest, as in Riak.
 ///
-/// The counter of an assignment's dot is a hybrid logical clock: it is raised to the time of the request. So every release can store
-/// the time and pass it on.
+/// The counter of an assignment's dot is a hybrid logical clock: it is raised to the time of the request. That way, every release can store the time and pass it on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Register(pub BTreeMap<Dot, Bytes>);
 
 impl Register {
     /// Returns the value for clients, or `None` if all assignments were removed.
     pub fn value(&self) -> Option<&Bytes> {
-        // The assignments of earlier releases have no time, and keep their order by actor.
+        // Assignments made by older releases have no timestamp, and are ordered by actor.
         let order = |dot: Dot| (Some(dot.counter).filter(|&time| time >= TIMED_COUNTER_MIN), dot);
         self.0.iter().max_by_key(|(dot, _)| order(**dot)).map(|(_, value)| value)
     }
@@ -33,7 +31,7 @@ impl Register {
 }
 
 impl Op {
-    /// Returns the dot for this operation, if it was requested at `time`, and `next` is the next dot of its actor.
+    /// Returns the dot for this operation, given the `time` of the request and its actor's `next` dot.
     pub(crate) fn timed(&self, next: Dot, time: WallTime) -> Dot {
         let is_timed = self.any_field(|op| matches!(op, FieldOp::Register(_)))
             && (TIMED_COUNTER_MIN..Dot::COUNTER_MAX).contains(&time.0);
@@ -65,7 +63,7 @@ impl DotStore for Register {
     }
 }
 
-/// If an enable and a disable are concurrent, the enable wins.
+/// An enable-wins flag.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Flag(pub DotSet);
 

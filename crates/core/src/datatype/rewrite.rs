@@ -1,5 +1,4 @@
-//! Gives all content of a value one new dot, for an undelete. Under its old dots, a home that still has the tombstone would remove it
-//! with its next change.
+//! Rewriting all content of a value under one new dot, for an undelete. Under the old dots, a home that still has the tombstone would remove the content with its next change.
 
 use super::form::Form;
 use super::{DataType, FieldValue, Map, Set, State};
@@ -32,7 +31,7 @@ impl Map {
             match &mut entry.value {
                 FieldValue::Counter(counter) => counter.rewrite(dot),
                 FieldValue::Register(register) => {
-                    register.0 = register.value().map(|it| (dot, it.clone())).into_iter().collect();
+                    register.0 = register.value().map(|value| (dot, value.clone())).into_iter().collect();
                 }
                 FieldValue::Map(map) => map.rewrite(dot),
                 FieldValue::Flag(flag) => flag.0 = flag.0.dots().iter().map(|_| dot).collect(),

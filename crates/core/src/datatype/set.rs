@@ -6,8 +6,7 @@ use super::dots::{DotSet, DotStore};
 use super::op::Refusal;
 use crate::version::{Dot, VersionVector};
 
-/// An observed-remove set. A remove affects only the adds that its client knew. If an add and a remove are
-/// concurrent, the element therefore stays.
+/// An observed-remove set. A remove affects only the adds that its client had seen, so a concurrent add wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Set(pub BTreeMap<Bytes, DotSet>);
 

@@ -1,22 +1,20 @@
-//! Estimates the space that a data type takes in a record, and in memory.
+//! Estimates of the space that a data type takes in a record and in memory.
 
 use alloc::vec::Vec;
 
 use super::form::Form;
 use super::{Counter, DataType, Entry, Field, FieldValue, Map, Removal, RemovalTarget, Set, State};
 
-/// The encoding of an element, a field or a count takes at most about this many bytes beside its content.
+/// An approximate upper bound on the encoding overhead of an element, a field or a count.
 const PART_BYTES: u64 = 24;
-/// A field that is no flag takes over a kilobyte of memory, however small its value is. It counts with this many bytes more, so
-/// that a value takes only a few times its size in memory.
+/// The surcharge for a field other than a flag, which takes over a kilobyte of memory however small its value is. It keeps a value's memory use within a small multiple of its size.
 const FIELD_BYTES: u64 = 400;
 const MEMORY_FACTOR: u64 = 3;
-/// A dot of a clock takes at most this many bytes, in memory and encoded.
+/// An upper bound on the size of a clock's dot, both in memory and encoded.
 const DOT_BYTES: u64 = 64;
 
 impl DataType {
-    /// Returns about the size of the value in bytes, without its clock: the content, 24 bytes for each element, field and count,
-    /// and 400 more for each field that is no flag. The result does not rise when a part is only written again.
+    /// Returns the approximate size of the value in bytes, without its clock: the content, 24 bytes for each element, field and count, and another 400 for each field other than a flag. Merely rewriting a part does not increase it.
     pub fn size_bytes(&self) -> u64 {
         let state = match &self.state {
             Form::Small(state) => of_state(state),
@@ -25,8 +23,7 @@ impl DataType {
         state + self.deferred_bytes()
     }
 
-    /// Estimates the memory of the value in bytes, as if it shared nothing with other values. The encoding of a
-    /// [large](Self::is_large) value is never longer.
+    /// Estimates the value's memory use in bytes, as if it shared nothing with other values. The encoding of a [large](Self::is_large) value is never longer than this.
     pub fn memory_bytes(&self) -> u64 {
         let state = match &self.state {
             Form::Small(state) => MEMORY_FACTOR * of_state(state),
@@ -71,7 +68,7 @@ pub(super) fn of_field(field: &Field, entry: &Entry) -> u64 {
     let value = match &entry.value {
         FieldValue::Counter(counter) => FIELD_BYTES + of_counter(counter),
         FieldValue::Register(register) => {
-            FIELD_BYTES + register.0.values().map(|it| of_content(it)).sum::<u64>()
+            FIELD_BYTES + register.0.values().map(|value| of_content(value)).sum::<u64>()
         }
         FieldValue::Map(map) => FIELD_BYTES + of_map(map),
         FieldValue::Flag(_) => PART_BYTES,

@@ -1,4 +1,4 @@
-//! Tests fixed examples. `laws.rs` tests random histories.
+//! Example-based tests. Property tests are in `laws.rs`.
 
 use alloc::vec::Vec;
 use alloc::{format, vec};
@@ -19,9 +19,9 @@ fn dot(node: u64, counter: u64) -> Dot {
     Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 }, counter }
 }
 
-fn apply(value: &mut DataType, op: Op, at: Dot) -> Result<(), Refusal> {
-    let request = RequestId(u128::from(at.actor.node.0) << 64 | u128::from(at.counter));
-    value.apply(&Mutation { op, context: None }, at, request)
+fn apply(value: &mut DataType, op: Op, dot: Dot) -> Result<(), Refusal> {
+    let request = RequestId(u128::from(dot.actor.node.0) << 64 | u128::from(dot.counter));
+    value.apply(&Mutation { op, context: None }, dot, request)
 }
 
 fn context_of(value: &DataType) -> Context {
@@ -110,7 +110,7 @@ fn a_remove_waits_only_for_the_missing_dots_of_its_context() {
         };
         set.edit(&edit, &Arrivals { deleted: none, staying, replaced: none }).unwrap();
     };
-    // The dot of actor 8 belongs to a plain value beside the set, and that of actor 7 has not arrived.
+    // Actor 8's dot belongs to a plain sibling of the set, and actor 7's has not arrived.
     let context = Some(Context([dot(1, 1), dot(8, 1), dot(7, 1)].into_iter().collect()));
     edit_beside(&mut set, &[dot(8, 1)], &Mutation { op: Op::Set(removes("milk")), context }, dot(1, 2));
     assert_eq!(set.deferred().0.keys().collect::<Vec<_>>(), [&vec![dot(7, 1)]]);
@@ -128,7 +128,7 @@ fn removing_a_missing_element_without_a_context_is_refused() {
     let field = Field { name: name("n"), kind: FieldKind::Counter };
     let refused = apply(&mut map, remove("n", FieldKind::Counter), dot(1, 1));
     assert_eq!(refused, Err(Refusal::NoField(field)));
-    // A client with a context may know that the element was removed before.
+    // With a context, this is no error: the element may have been removed earlier.
     let context = Some(Context::EMPTY);
     let op = Op::Set(removes("milk"));
     assert_eq!(set.apply(&Mutation { op, context }, dot(1, 1), RequestId(1)), Ok(()));
@@ -189,12 +189,11 @@ fn an_operation_can_increment_a_counter_twice_and_its_retries_do_not_count() {
     let mut here = DataType::new(Kind::Map);
     here.apply(&mutation, dot(2, 1), RequestId(1)).unwrap();
     assert_eq!(values(&here), (3, 28));
-    // The client repeats the request at the same coordinator, and at another one that already knows of it.
+    // The client retries at the same coordinator, and at another one that has already seen the request.
     here.apply(&mutation, dot(2, 2), RequestId(1)).unwrap();
     here.apply(&mutation, dot(3, 1), RequestId(1)).unwrap();
     assert_eq!(values(&here), (3, 28));
-    // The client repeats the request at a coordinator that does not know of it. At its next change, the higher actor
-    // subtracts its own count of the request.
+    // The client retries at a coordinator that has not seen the request. On its next change, the higher actor subtracts its own count of it.
     let mut there = DataType::new(Kind::Map);
     there.apply(&mutation, dot(1, 1), RequestId(1)).unwrap();
     let mut both = here.merge(&there);
@@ -267,7 +266,7 @@ fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128)
 }
 
 #[test]
-fn a_counter_that_keeps_names_has_the_first_and_the_latest_until_it_may_forget() {
+fn a_counter_keeps_its_oldest_and_latest_requests_until_it_may_forget() {
     let keeping = Limits { keeps_names: true, ..Limits::DEFAULT };
     let last = 2 * KEPT_REQUESTS_MAX as u64;
     let mut counter = Counter::default();
@@ -307,9 +306,9 @@ fn a_counter_remembers_a_limited_number_of_requests_and_those_that_must_be_subtr
     assert_eq!(counter.value(), i128::from(REQUESTS_MAX as u64) + 12);
 }
 
-/// A node that restarts can count as a new actor. The old one never changes its count again.
+/// A restarted node may count as a new actor. The old one never changes its count again.
 #[test]
-fn a_node_remembers_a_limited_number_of_requests_over_all_its_starts() {
+fn a_node_remembers_a_limited_number_of_requests_across_restarts() {
     let max = REQUESTS_MAX as u64;
     let count = |value: &mut DataType, node, boot, counter, request: u64| {
         let actor = Actor { boot, ..dot(node, 1).actor };
@@ -323,13 +322,13 @@ fn a_node_remembers_a_limited_number_of_requests_over_all_its_starts() {
     };
     let mut here = DataType::new(Kind::Counter);
     for boot in 1..=5 {
-        // The client repeats the last request of the previous start.
+        // The client retries the last request of the previous run.
         count(&mut here, 1, boot, 1, (boot - 1) * max);
         (1..=max).for_each(|n| count(&mut here, 1, boot, n + 1, (boot - 1) * max + n));
     }
-    // The request 0 belongs to no earlier start, so it counts.
+    // Request 0 belongs to no earlier run, so it counts.
     assert_eq!(counts(&here), (5 * REQUESTS_MAX as i128 + 1, REQUESTS_MAX));
-    // Another node changes a copy that remembers requests of the previous start, while this node forgets them.
+    // Another node modifies a copy that remembers requests of the previous run, while this node forgets them.
     (1..=max / 2).for_each(|n| count(&mut here, 1, 6, n, 5 * max + n));
     let mut there = here.clone();
     count(&mut there, 2, 1, 1, 10 * max);

@@ -1,4 +1,4 @@
-//! Checks imports on random histories of three replicas, for each kind of value and bucket.
+//! Property tests of imports on random histories of three replicas, for each kind of value and bucket.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -39,15 +39,15 @@ impl History {
         }
     }
 
-    /// In each step, a replica merges another one, and writes. At the end all agree, and the function returns their export.
+    /// In each step, a replica merges another one and then writes. Finally all replicas converge, and their export is returned.
     fn play(&mut self, steps: Steps) -> Siblings {
-        for (at, other) in steps.into_iter().take(8).chain([(0, 0)]) {
-            let at = usize::from(at % 3);
+        for (writer, other) in steps.into_iter().take(8).chain([(0, 0)]) {
+            let writer = usize::from(writer % 3);
             let other = usize::from(other % 3);
-            let seen = self.replicas[at].merge(&self.replicas[other], self.policy);
-            self.replicas[at] = self.write(&seen, at as u64);
+            let seen = self.replicas[writer].merge(&self.replicas[other], self.policy);
+            self.replicas[writer] = self.write(&seen, writer as u64);
         }
-        let all = self.replicas.iter().fold(Siblings::default(), |all, it| all.merge(it, self.policy));
+        let all = self.replicas.iter().fold(Siblings::default(), |all, replica| all.merge(replica, self.policy));
         self.replicas.fill(all.clone());
         all.visible(self.policy)
     }
@@ -99,7 +99,7 @@ impl History {
         seen.with(self.tombstone(seen, 100 + self.now), self.policy)
     }
 
-    /// Returns the state of the homes afterwards. The fence rises between any two imports.
+    /// Returns the outcome and the homes' resulting state. The fence rises between any two imports.
     fn import(
         &mut self,
         file: &Siblings,
@@ -128,14 +128,14 @@ impl History {
     }
 
     fn content(&self, state: &Siblings) -> String {
-        match MergedValue::of_any(state).map(|it| it.state().clone()) {
+        match MergedValue::of_any(state).map(|value| value.state().clone()) {
             Some(State::Counter(counter)) => content_of(&FieldValue::Counter(counter)),
             Some(State::Set(set)) => content_of(&FieldValue::Set(set)),
             Some(State::Map(map)) => content_of(&FieldValue::Map(map)),
             _ => {
                 let shown = state.visible(self.policy);
                 let values =
-                    shown.versions().iter().map(|it| &it.value).filter(|it| **it != Value::Tombstone);
+                    shown.versions().iter().map(|version| &version.value).filter(|value| **value != Value::Tombstone);
                 format!("{:?}", Vec::from_iter(values))
             }
         }
@@ -144,12 +144,12 @@ impl History {
 
 fn content_of(value: &FieldValue) -> String {
     match value {
-        // The memory of recent requests would hide a doubled count.
-        FieldValue::Counter(it) => format!("{}", it.0.values().map(|count| count.increments).sum::<u128>()),
-        FieldValue::Register(it) => format!("{:?}", it.value()),
-        FieldValue::Flag(it) => format!("{}", it.is_on()),
-        FieldValue::Set(it) => format!("{:?}", Vec::from_iter(it.elements())),
-        FieldValue::Map(it) => format!("{:?}", Vec::from_iter(it.0.values().map(|it| content_of(&it.value)))),
+        // Not `value()`, whose deduplication of recent requests would hide a doubled count.
+        FieldValue::Counter(counter) => format!("{}", counter.0.values().map(|count| count.increments).sum::<u128>()),
+        FieldValue::Register(register) => format!("{:?}", register.value()),
+        FieldValue::Flag(flag) => format!("{}", flag.is_on()),
+        FieldValue::Set(set) => format!("{:?}", Vec::from_iter(set.elements())),
+        FieldValue::Map(map) => format!("{:?}", Vec::from_iter(map.0.values().map(|entry| content_of(&entry.value)))),
     }
 }
 
@@ -167,7 +167,7 @@ cartwheel_laws::laws! {
         })
     }
 
-    fn an_own_export_outlives_a_tombstone_that_all_homes_have_missed(kind: u8, steps: Steps) -> bool {
+    fn a_local_export_outlives_a_tombstone_that_all_homes_have_missed(kind: u8, steps: Steps) -> bool {
         let mut history = History { stores: vec![StoreId(1)], ..History::new(kind) };
         let file = history.play(steps);
         let missed = history.delete(&file);
@@ -238,7 +238,7 @@ cartwheel_laws::laws! {
     fn an_expired_key_is_not_written(kind: u8, steps: Steps) -> bool {
         let mut history = History::new(kind);
         let mut versions = history.play(steps).versions().to_vec();
-        versions.iter_mut().for_each(|it| it.expiry = Expiry(WallTime(history.now)));
+        versions.iter_mut().for_each(|version| version.expiry = Expiry(WallTime(history.now)));
         let file = Siblings::from_versions(versions);
 let nothing = Siblings::default();
         history.import(&file, &nothing, Homes::All, Deletes::Undo) == (Outcome::Expired, nothing)

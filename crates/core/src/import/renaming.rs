@@ -1,8 +1,6 @@
-//! Gives the history of an exported key other actors, which no earlier tombstone knows.
+//! Renaming of the actors in an exported key's history, so that no earlier tombstone covers them.
 //!
-//! A renaming adds one number to the upper half of each actor's boot, which no store reaches by counting. So the actors keep their
-//! order, and the context of a key shows how it was renamed. Any later import of the same history is renamed alike, and then merges
-//! as usual: no sibling is doubled, and no counter counts twice.
+//! A renaming adds a constant to the upper half of each actor's boot count, which no store reaches by counting. The actors thus keep their order, and a key's context shows how it was renamed. Any later import of the same history is renamed in the same way and then merges as usual, so no sibling is duplicated and no counter counts twice.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -21,15 +19,14 @@ pub(super) struct Renaming(u64);
 impl Renaming {
     pub const NONE: Self = Self(0);
 
-    /// Returns the latest renaming under which `held` knows the history of `exported`, if it knows any of it.
+    /// Returns the latest renaming under which `held` covers any of the history of `exported`.
     pub fn between(exported: &Context, held: &Context) -> Option<Self> {
         let exported = latest_renamings(exported);
         let held = latest_renamings(held);
         exported.iter().filter_map(|(actor, own)| Some(held.get(actor)?.saturating_sub(*own))).max().map(Self)
     }
 
-    /// A tombstone that was reaped under `fence` knows only the renamings of lower fences. But an export can have those of
-    /// another cluster.
+    /// Returns a renaming that has not been used yet. A tombstone reaped under `fence` covers only the renamings of lower fences, but an export can carry those of another cluster.
     pub fn unused(exported: &Context, fence: u64) -> Self {
         let mut renaming = Self(fence);
         while exported.0.actor_entries().iter().any(|dot| exported.0.counter(renaming.actor(dot.actor)) > 0) {
@@ -38,7 +35,7 @@ impl Renaming {
         renaming
     }
 
-    /// Each renamed version replaces its original, which a home may have from another import.
+    /// Renames `state`. Each renamed version supersedes its original, which a home may have from another import.
     pub fn apply(self, state: &Siblings) -> Siblings {
         let renamed = state.versions().iter().map(|version| {
             let mut past = self.with_renamed(&version.past);
@@ -88,13 +85,13 @@ impl Renaming {
     }
 
     fn set(self, Set(elements): &Set) -> Set {
-        Set(elements.iter().map(|(element, it)| (element.clone(), self.dots::<DotSet>(it.dots()))).collect())
+        Set(elements.iter().map(|(element, dots)| (element.clone(), self.dots::<DotSet>(dots.dots()))).collect())
     }
 
     fn map(self, Map(fields): &Map) -> Map {
-        let entry =
-            |it: &Entry| Entry { presence: self.dots(it.presence.dots()), value: self.field(&it.value) };
-        Map(fields.iter().map(|(field, it)| (field.clone(), entry(it))).collect())
+        let rename =
+            |entry: &Entry| Entry { presence: self.dots(entry.presence.dots()), value: self.field(&entry.value) };
+        Map(fields.iter().map(|(field, entry)| (field.clone(), rename(entry))).collect())
     }
 
     fn field(self, value: &FieldValue) -> FieldValue {
@@ -111,7 +108,7 @@ impl Renaming {
     }
 }
 
-/// The keys are the original actors.
+/// Maps each original actor to its latest renaming.
 fn latest_renamings(context: &Context) -> BTreeMap<Actor, u64> {
     let mut latest = BTreeMap::new();
     // The entries are in order, so the latest renaming of an actor comes last.

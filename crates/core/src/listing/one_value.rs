@@ -5,13 +5,12 @@ use crate::bucket::{Bucket, EffectiveProps};
 use crate::membership::Cluster;
 use crate::version::Policy;
 
-/// The buckets of a type in which a get returns only the latest version of a key. A listing must find what a get finds,
-/// so the other versions do not count there.
+/// The buckets of a type in which a get returns only the latest version of a key. A listing must agree with gets, so it ignores the other versions in these buckets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct OneValueBuckets {
-    /// This is true if they are all buckets except those in `names`, and false if they are those in `names`.
+    /// Whether the set is all buckets except `names`, rather than `names` itself.
     pub are_all_others: bool,
-    /// The names are sorted.
+    /// Sorted.
     pub names: Vec<Vec<u8>>,
 }
 
@@ -19,7 +18,7 @@ impl OneValueBuckets {
     pub const ALL: Self = Self { are_all_others: true, names: Vec::new() };
     pub const NONE: Self = Self { are_all_others: false, names: Vec::new() };
 
-    /// The result is valid for the buckets that `query` looks at. `defaults` are the settings of the node.
+    /// Returns a set that is valid for the buckets that `query` covers. `defaults` are the node's settings.
     pub(crate) fn of(query: &Query, cluster: &Cluster, defaults: &EffectiveProps) -> Self {
         let is_one =
             |bucket: &Bucket| cluster.effective_props_of(bucket, defaults).policy != Policy::KeepSiblings;
@@ -30,7 +29,7 @@ impl OneValueBuckets {
                 let are_all_others =
                     cluster.effective_props_of_type(bucket_type, defaults).policy != Policy::KeepSiblings;
                 let differs =
-                    |it: &&Bucket| it.bucket_type == bucket_type[..] && is_one(it) != are_all_others;
+                    |bucket: &&Bucket| bucket.bucket_type == bucket_type[..] && is_one(bucket) != are_all_others;
                 let names = cluster.props.keys().filter(differs).map(|bucket| bucket.name.clone()).collect();
                 Self { are_all_others, names }
             }

@@ -1,6 +1,6 @@
-//! Defines the result of a [`Scan`] as a pure function of all stored records.
+//! The reference implementation of a [`Scan`], as a pure function of all stored records.
 //!
-//! Simulated disks use this implementation. The real store has an index instead, and is tested against it.
+//! Simulated disks use it. The real store has an index instead, and is tested against it.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -12,12 +12,11 @@ use crate::key::Key;
 use crate::order::compare_bytes;
 use crate::version::{Policy, Siblings, Value};
 
-/// Returns the index entries of a value as pairs of field and term. For a value that it cannot read, it returns none.
-/// The function must be pure, and its result for a value must never change. Otherwise existing indexes become wrong.
+/// A function that extracts a value's index entries as `(field, term)` pairs, or none if it cannot parse the value. It must be pure, and its result for a value must never change, or existing indexes become wrong.
 pub type Indexer = fn(&Bytes) -> Vec<(Bytes, Bytes)>;
 
 impl Scan {
-    /// Returns the page for a store that contains `records`, and a ring with `partitions` partitions.
+    /// Returns the page for a store that contains `records`, in a ring with `partitions` partitions.
     pub fn of<'a>(
         &self,
         records: impl Iterator<Item = (&'a Key, &'a Siblings)>,
@@ -28,7 +27,7 @@ impl Scan {
         let mut all = Vec::new();
         for (key, siblings) in records.filter(|(key, _)| self.covers(key.token().partition(partitions))) {
             self.entries(key, siblings, indexer, |term, name| {
-                if self.after.as_ref().is_none_or(|it| order((&it.term, &it.key), (&term, name)).is_lt()) {
+                if self.after.as_ref().is_none_or(|after| order((&after.term, &after.key), (&term, name)).is_lt()) {
                     all.push((term, name));
                 }
             });
@@ -52,7 +51,7 @@ impl Scan {
         (self.limit as usize).clamp(1, ENTRIES_PER_PAGE_MAX)
     }
 
-    /// Passes the term and the name of each entry of `key` to `add`.
+    /// Calls `add` with the term and name of each entry of `key`.
     fn entries<'a>(
         &self,
         key: &'a Key,

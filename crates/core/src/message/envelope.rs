@@ -1,4 +1,4 @@
-//! The type that carries the messages of all conversations.
+//! The envelope for all kinds of messages.
 
 use bytes::Bytes;
 
@@ -9,16 +9,16 @@ use crate::coordinator::LeaseMessage;
 use crate::listing::ListingMessage;
 use crate::transit::LinkMessage;
 
-/// A message between nodes. It may be lost, repeated, delayed or overtaken by later messages.
+/// A message between nodes. It may be lost, duplicated, delayed or reordered.
 ///
-/// The digests of traces depend on the order of the variants, so a new one goes last.
+/// Trace digests depend on the order of the variants, so new ones go last.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
     /// Reads and writes between a coordinator and a replica.
     Replica(ReplicaMessage),
     /// Puts that a node forwards to a coordinator in the preference list.
     Forward(ForwardMessage),
-    /// Pings of a peer that is suspected.
+    /// Pings of a suspected peer.
     Liveness(LivenessMessage),
     /// The comparison of a partition by two of its homes.
     AntiEntropy(AntiEntropyMessage),
@@ -30,7 +30,7 @@ pub enum Message {
     Swim(Bytes),
     /// Listings: requests for pages of entries, and the pages.
     Coverage(ListingMessage),
-    /// The leases with which a node knows that it is caught up.
+    /// The leases that tell a node that it is caught up.
     Lease(LeaseMessage),
     /// Reports that a peer is slow rather than dead.
     Link(LinkMessage),

@@ -1,7 +1,6 @@
-//! Estimates how long a new request would wait for the store: the length of the queue times the recent time per request.
+//! An estimate of how long a new request would wait for the store: the queue length times the recent time per request.
 //!
-//! The age of the oldest request would be a worse measure. It rises only after too much was admitted, and it refuses work during
-//! a short stall of a disk that will catch up at once.
+//! The age of the oldest request would be a worse signal. It rises only after too much has been admitted, and it would reject work during a brief stall of a disk that is about to catch up.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;
@@ -11,20 +10,20 @@ use crate::time::Instant;
 
 #[derive(Debug, Default)]
 pub(crate) struct StoreQueue {
-    /// `None`: the queue admits everything.
+    /// With `None`, the queue admits everything.
     wait_max: Option<Duration>,
     /// The arrival time of each waiting request. The estimate assumes that they complete in this order.
     arrivals: VecDeque<Instant>,
     last_completion: Instant,
     /// The last time at which the queue was empty.
     empty_at: Instant,
-    /// The store has recently needed this time for `completions` requests.
+    /// The time that the store took for the last `completions` requests.
     busy_time: Duration,
     completions: u64,
 }
 
 impl StoreQueue {
-    /// Until it has measured more, the queue assumes that the store completes 512 requests within `wait_max`.
+    /// Until it has measurements, the queue assumes that the store completes 512 requests within `wait_max`.
     pub fn new(wait_max: Option<Duration>) -> Self {
         Self { wait_max, busy_time: wait_max.unwrap_or_default() / 64, completions: 8, ..Self::default() }
     }
@@ -36,14 +35,13 @@ impl StoreQueue {
         self.arrivals.push_back(now);
     }
 
-    /// A request that has failed or was cancelled says nothing about the speed of the store.
+    /// Failed and cancelled requests are not measured, because they say nothing about the store's speed.
     pub fn on_completion<T, E>(&mut self, now: Instant, result: &Result<T, E>) {
         let (Some(arrival), Some(wait_max), Ok(_)) = (self.arrivals.pop_front(), self.wait_max, result)
         else {
             return;
         };
-        // One long step counts for less than new work may wait. So a stall is soon forgotten, and a store that takes long for each
-        // batch, whatever its size, is allowed larger batches.
+        // Cap a single step below the wait allowed for new work. That way a stall is soon forgotten, and a store with a high fixed cost per batch is allowed larger batches.
         self.busy_time += now.since(arrival.max(self.last_completion)).min(wait_max / 8 * 3);
         self.last_completion = now;
         self.completions += 1;
@@ -53,7 +51,7 @@ impl StoreQueue {
         }
     }
 
-    /// Returns how many requests background work may add at once, so that clients hardly wait longer than for extra work.
+    /// Returns how many requests background work may add in one go, while keeping clients' wait near the limit for extra work.
     pub fn room_for_background(&self) -> usize {
         let Some(wait_max) = self.wait_max else { return usize::MAX };
         let limit = wait_max / 16 * Work::Extra.sixteenths();
@@ -61,14 +59,14 @@ impl StoreQueue {
         usize::try_from(length_max).unwrap_or(usize::MAX).saturating_sub(self.arrivals.len())
     }
 
-    /// A few requests are always admitted, however slow the store is. So is a burst, which one batch may take care of.
+    /// Always admits a few requests, however slow the store is, and also a burst that a single batch might absorb.
     #[inline]
     pub fn admits(&self, now: Instant, work: Work) -> bool {
         let length = self.arrivals.len();
         let Some(wait_max) = self.wait_max.filter(|_| length > work.sixteenths() as usize) else {
             return true;
         };
-        // A queue that was empty a moment ago may come from one batch of background work, which must not cost a client its request.
+        // A queue that was empty a moment ago may hold just one batch of background work, which must not get a client's request rejected.
         let is_fresh = work == Work::New && now.since(self.empty_at) < wait_max;
         let limit = wait_max / 16 * if is_fresh { 12 } else { work.sixteenths() };
         now.since(self.arrivals[0]) < limit / 2
@@ -86,8 +84,7 @@ mod tests {
         Instant(ms * 1_000_000)
     }
 
-    /// Offers a request in each `gap_ms` for a minute to a store that completes up to `batch` requests in each `step_ms`. The
-    /// function returns the completions and the longest wait of the last 30 seconds.
+    /// For a minute, offers a request every `gap_ms` to a store that completes up to `batch` requests every `step_ms`. Returns the number of completions and the longest wait in the last 30 seconds.
     fn offer(gap_ms: u64, batch: usize, step_ms: u64) -> (u64, Duration) {
         let mut queue = StoreQueue::new(Some(WAIT_MAX));
         let mut served = 0;

@@ -1,4 +1,4 @@
-//! Defines the interface for read policies that learn from what they observe.
+//! The interface for read policies that learn from their observations.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,10 +9,9 @@ use crate::id::NodeId;
 
 /// A read policy with state. Each node has its own instance, and gets a new one when it restarts.
 ///
-/// The methods must depend only on `self` and their arguments, or a seed no longer determines its run.
+/// The methods must depend only on `self` and their arguments, so that a seed determines its run.
 pub trait StatefulReadPolicy: Send + Sync {
-    /// Returns the homes that a get asks, the preferred ones first. Homes that are left out are asked when the quorum needs them, or
-    /// after the replica timeout. Other nodes and repeated homes are ignored.
+    /// Returns the reads that a get issues, preferred homes first. Omitted homes are asked when the quorum needs them, or after the replica timeout. Duplicates and nodes that are not homes are ignored.
     fn plan(&mut self, get: &ReadChoice<'_>) -> Vec<PlannedRead>;
 
     /// Called when this node sends a read to a replica, which can be the node itself or a fallback.
@@ -21,7 +20,7 @@ pub trait StatefulReadPolicy: Send + Sync {
     /// Called exactly once for each call of [`on_request`](Self::on_request).
     fn on_reply(&mut self, _reply: &ReplicaReply) {}
 
-    /// Returns whether a get repairs the outdated replicas that it has found. A get that needs all homes repairs them without asking.
+    /// Returns whether a get should repair the stale replicas that it found. A get that needs all homes repairs them without calling this.
     fn repairs(&mut self, _get: &RepairChoice<'_>) -> bool {
         true
     }
@@ -33,7 +32,7 @@ pub trait StatefulReadPolicy: Send + Sync {
 pub struct NamedPolicy {
     /// The name by which a scenario selects the policy.
     pub name: &'static str,
-    /// Creates the instance of one node.
+    /// Creates the instance for one node.
     pub new: fn() -> Box<dyn StatefulReadPolicy>,
 }
 
@@ -52,31 +51,31 @@ impl PartialEq for NamedPolicy {
 
 impl Eq for NamedPolicy {}
 
-/// The end of one read of one replica.
+/// The result of one read from one replica.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct ReplicaReply {
     /// The node that was asked.
     pub replica: NodeId,
-    /// How the read has ended.
+    /// How the read ended.
     pub outcome: ReadOutcome,
     /// The time since the read was sent.
     pub latency: Duration,
-    /// The load of the replica when it sent its reply. This is `None` without a reply.
+    /// The replica's load when it replied, or `None` if it did not reply.
     pub load: Option<ReplicaLoad>,
     /// The time on the coordinator's monotonic clock.
     pub now: Duration,
 }
 
-/// The way in which a read of a replica ends.
+/// How a read from a replica ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ReadOutcome {
-    /// The replica has sent its state, or a digest of it.
+    /// The replica returned its state, or a digest of it.
     Answered,
-    /// The replica has sent an error, for example because it is overloaded.
+    /// The replica returned an error, for example because it is overloaded.
     Failed,
-    /// The coordinator has stopped waiting, because the replica timeout has passed or the get is over.
+    /// The coordinator stopped waiting, because the replica timeout elapsed or the get finished.
     Unanswered,
 }
 
@@ -84,19 +83,19 @@ pub enum ReadOutcome {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicaLoad {
-    /// The number of requests that wait for its disk. Reads queue only on a disk that serves one request at a time.
+    /// The number of requests waiting for its disk. Reads queue only on a disk that serves one request at a time.
     pub queue: u32,
-    /// The time for which its disk worked on its latest read, without the wait in the queue.
+    /// The disk's service time for the latest read, excluding the wait in the queue.
     pub service_time: Duration,
 }
 
-/// What a policy knows about a get that has found outdated replicas.
+/// The information that a policy has about a get that found stale replicas.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct RepairChoice<'a> {
-    /// The replicas that lack something which another one has returned.
+    /// The replicas that lack something that another replica returned.
     pub outdated: &'a [NodeId],
-    /// Each get has another random number, which depends only on the seed.
+    /// A random number that differs for each get, derived from the seed.
     pub random: u32,
     /// The time on the coordinator's monotonic clock.
     pub now: Duration,

@@ -1,21 +1,14 @@
-//! Chooses the homes of each partition.
+//! The claim algorithm, which chooses the homes of each partition.
 //!
-//! A change of members starts from the present homes:
+//! A membership change starts from the current homes:
 //!
-//! 1. *Keep and fill.* Homes that can still keep partitions stay. Each empty place goes to the node that lacks the
-//!    largest part of its share.
-//! 2. *Level.* Nodes with too few partitions take places of nodes with too many, one place at a time.
-//! 3. *Order.* Each node becomes the first home of about its share of the partitions. The first home coordinates
-//!    requests, and buckets with a smaller N only use the first homes. A partition that keeps its homes keeps their
-//!    order.
+//! 1. *Keep and fill.* Homes that are still eligible stay. Each empty slot goes to the node that lacks the largest fraction of its share.
+//! 2. *Level.* Nodes with too few partitions take slots from nodes with too many, one at a time.
+//! 3. *Order.* Each node becomes the first home of roughly its share of the partitions. The first home coordinates requests, and buckets with a smaller N use only the first homes. A partition that keeps its homes keeps their order.
 //!
-//! The homes of a partition are distinct nodes, in as many zones as possible. That also applies to the first few of
-//! them. What is already balanced does not move. The tests check this with random histories. They also show how far
-//! nodes are off their shares, and how many copies move. That is measured, not proved.
+//! The homes of a partition are distinct nodes in as many zones as possible, and so is every prefix of them. Nothing moves if it is already balanced. The tests check this on random histories. They also show how far nodes deviate from their shares and how many replicas move, which is measured rather than proved.
 //!
-//! The result is part of the ring, and no other node computes it again. A later release may therefore choose other
-//! homes. If nodes of two releases both plan the change after a member has gone, they create two rings with the same
-//! epoch. All nodes then choose one of them, as after two commits.
+//! The result is part of the ring, and no other node recomputes it, so a later release may choose different homes. If nodes of two releases both plan the change after a member has gone, they create two rings with the same epoch. All nodes then settle on one of them, as after two concurrent commits.
 
 #[cfg(test)]
 mod tests;
@@ -27,31 +20,30 @@ use super::{HOMES_MAX, PREFERENCE_LIST_MAX};
 use crate::flaw::Flaw;
 use crate::id::NodeId;
 
-/// A node that can keep partitions.
+/// A node that can store partitions.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claimant {
     pub node: NodeId,
     /// The node's share relative to the others. A weight of 0 counts as 1.
     pub weight: u16,
-    /// Nodes in one zone can fail together. The number has no meaning except that it identifies the zone.
+    /// An opaque ID of the node's failure domain.
     pub zone: u64,
 }
 
-/// Returns the homes of all partitions: those of the first partition, then those of the second one, and so on. Each
-/// partition has `n` homes, at least one, or as many as there are claimants. In very large rings, it has fewer (see [`HOMES_MAX`]).
+/// Returns the homes of all partitions, concatenated in partition order. Each partition gets `n` homes, but at least one, and no more than there are claimants. In very large rings it gets fewer (see [`HOMES_MAX`]).
 ///
-/// `before` contains the present homes in the same form, perhaps with another number of homes per partition. It is
-/// empty for a new ring. The order of `claimants` does not matter.
+/// `before` has the current homes in the same form, possibly with a different number per partition, and is empty for a new ring. The order of `claimants` does not matter.
 ///
 /// # Panics
 ///
-/// The function panics if there is no claimant, if one is listed twice, if `partitions` is not a power of two, or if
-/// `before` is from a ring with another number of partitions.
+/// Panics if there are no claimants, if one is listed twice, if `partitions` is not a power of two, or if `before` is from a ring with a different number of partitions.
+#[doc(hidden)]
 pub fn claim_homes(before: &[NodeId], claimants: &[Claimant], partitions: u32, n: u8) -> Vec<NodeId> {
     claim_with(before, claimants, partitions, n, None)
 }
 
-/// Does the same as [`claim_homes`]. `flaw` can switch on a planted bug.
+/// Like [`claim_homes`], with an optional planted bug.
 pub(crate) fn claim_with(
     before: &[NodeId],
     claimants: &[Claimant],
@@ -74,8 +66,7 @@ pub(crate) fn claim_with(
     let n = usize::from(n.max(1)).min(PREFERENCE_LIST_MAX).min(claimants.len()).min(HOMES_MAX / partitions);
     let mut assignment = Assignment { flaw, ..Assignment::new(&claimants, partitions, n) };
     let is_complete = assignment.keep_and_fill(&before);
-    // Shares are rounded, so another claimant may be entitled to one more partition than before. That is not worth a
-    // move.
+    // Shares are rounded, so a claimant may be entitled to one more partition than before. That is not worth a move.
     if !is_complete || assignment.missing.iter().any(|missing| missing.abs() > 1) {
         assignment.level();
     }
@@ -88,12 +79,12 @@ struct Assignment<'a> {
     nodes: &'a [Claimant],
     /// The number of homes of each partition.
     n: usize,
-    /// The number of zones that the homes of each partition must be in.
+    /// The number of zones that each partition's homes must span.
     zones_min: usize,
     homes: Vec<Vec<usize>>,
-    /// The number of partitions that each node should keep.
+    /// The number of partitions that each node should store.
     shares: Vec<i64>,
-    /// The number of partitions that each node still lacks. It is negative if the node keeps too many.
+    /// The number of partitions that each node still lacks. Negative if it has too many.
     missing: Vec<i64>,
     flaw: Option<Flaw>,
 }
@@ -109,8 +100,7 @@ impl<'a> Assignment<'a> {
         Self { nodes, n, zones_min, homes: alloc::vec![Vec::new(); partitions], shares, missing, flaw: None }
     }
 
-    /// Checks whether `node` can become a home of `partition`, if `leaving` stops being one. It must not be one
-    /// already, and the places that remain empty must be enough for the zones that are still needed.
+    /// Returns whether `node` can become a home of `partition` in place of `leaving`. It must not be one already, and enough slots must remain empty for the zones that are still needed.
     fn can_join(&self, partition: usize, leaving: Option<usize>, node: usize) -> bool {
         let homes = &self.homes[partition];
         if self.flaw == Some(Flaw::ClaimIgnoresWrap) && partition + self.n > self.homes.len() {
@@ -119,55 +109,54 @@ impl<'a> Assignment<'a> {
         let zone = |home: usize| self.nodes[home].zone;
         let staying = || homes.iter().copied().filter(|&home| Some(home) != leaving);
         let mut zones = 1;
-        for (place, home) in staying().enumerate() {
+        for (slot, home) in staying().enumerate() {
             let is_new =
-                zone(home) != zone(node) && staying().take(place).all(|other| zone(other) != zone(home));
+                zone(home) != zone(node) && staying().take(slot).all(|other| zone(other) != zone(home));
             zones += usize::from(is_new);
         }
         let empty = self.n - (staying().count() + 1);
         !homes.contains(&node) && zones + empty >= self.zones_min
     }
 
-    /// Keeps the homes of `before` in their places, and fills the empty places. It returns whether there were none.
+    /// Keeps the homes of `before` in their slots, and fills the empty slots. Returns `true` if none were empty.
     fn keep_and_fill(&mut self, before: &[&[Option<usize>]]) -> bool {
         let mut empty = Vec::new();
         for (partition, before) in before.iter().enumerate() {
-            for place in 0..self.n {
-                let home = before.get(place).copied().flatten();
+            for slot in 0..self.n {
+                let home = before.get(slot).copied().flatten();
                 match home.filter(|&home| self.can_join(partition, None, home)) {
                     Some(home) => {
                         self.homes[partition].push(home);
                         self.missing[home] -= 1;
                     }
-                    None => empty.push((partition, place)),
+                    None => empty.push((partition, slot)),
                 }
             }
         }
         let is_complete = empty.is_empty();
-        for (partition, place) in empty {
+        for (partition, slot) in empty {
             let candidates = (0..self.nodes.len()).filter(|&node| self.can_join(partition, None, node));
             let need = |&node: &usize| {
                 let missing = self.missing[node];
                 (missing.signum(), missing * 1024 / self.shares[node].max(1), Reverse(node))
             };
             let node = candidates.max_by_key(need).expect("there are at least n nodes, and enough zones");
-            self.homes[partition].insert(place, node);
+            self.homes[partition].insert(slot, node);
             self.missing[node] -= 1;
         }
         is_complete
     }
 
-    /// Lets nodes that lack partitions take the places of nodes that have too many.
+    /// Moves slots from nodes with too many partitions to nodes with too few.
     ///
-    /// Zones can prevent that. The second round therefore also lets a node take a place of any other that lacks at
-    /// least two partitions less. That node can then take a place elsewhere.
+    /// Zone constraints can block that, so a second round also lets a node take a slot from any node whose deficit is at least two smaller. That node can then take a slot elsewhere.
     fn level(&mut self) {
         for is_direct in [true, false] {
             while self.level_once(is_direct) {}
         }
     }
 
-    /// Goes through all partitions once. It returns whether a home has changed.
+    /// Makes one pass over all partitions. Returns `true` if a home changed.
     fn level_once(&mut self, is_direct: bool) -> bool {
         let mut has_changed = false;
         let partitions = self.homes.len();
@@ -177,8 +166,8 @@ impl<'a> Assignment<'a> {
             // partition once.
             let partition = step * 40_503 % partitions;
             for turn in partition..partition + self.n {
-                let place = turn % self.n;
-                let from = self.homes[partition][place];
+                let slot = turn % self.n;
+                let from = self.homes[partition][slot];
                 if is_direct && self.missing[from] >= 0 {
                     continue;
                 }
@@ -187,7 +176,7 @@ impl<'a> Assignment<'a> {
                     .filter(|&to| self.missing[to] >= missing_min)
                     .filter(|&to| self.can_join(partition, Some(from), to));
                 if let Some(to) = candidates.max_by_key(|&to| (self.missing[to], Reverse(to))) {
-                    self.homes[partition][place] = to;
+                    self.homes[partition][slot] = to;
                     self.missing[to] -= 1;
                     self.missing[from] += 1;
                     has_changed = true;
@@ -197,17 +186,17 @@ impl<'a> Assignment<'a> {
         has_changed
     }
 
-    /// Chooses the order of the homes in partitions that have got a new one.
+    /// Orders the homes of the partitions that gained a new one.
     fn order_homes(&mut self, before: &[&[Option<usize>]]) {
         self.balance_first_homes(before);
-        // The first homes must be in different zones, because buckets with a smaller N only use them.
+        // The first homes must be in different zones, because buckets with a smaller N use only those.
         for homes in &mut self.homes {
-            for place in 1..self.zones_min {
-                let (chosen, others) = homes.split_at(place);
+            for slot in 1..self.zones_min {
+                let (chosen, others) = homes.split_at(slot);
                 let zone = |home: usize| self.nodes[home].zone;
                 let is_new = |&other: &usize| chosen.iter().all(|&home| zone(home) != zone(other));
                 if let Some(step) = others.iter().position(is_new) {
-                    homes.swap(place, place + step);
+                    homes.swap(slot, slot + step);
                 }
             }
         }
@@ -226,7 +215,7 @@ impl<'a> Assignment<'a> {
                 if homes.iter().all(|&home| before.contains(&Some(home))) {
                     continue;
                 }
-                let best = (0..homes.len()).max_by_key(|&place| (wanted[homes[place]], Reverse(place)));
+                let best = (0..homes.len()).max_by_key(|&slot| (wanted[homes[slot]], Reverse(slot)));
                 let best = best.expect("a partition has a home");
                 if wanted[homes[best]] - wanted[homes[0]] > n {
                     wanted[homes[best]] -= n;
@@ -239,11 +228,9 @@ impl<'a> Assignment<'a> {
     }
 }
 
-/// Returns the number of partitions that each node should keep.
+/// Returns the number of partitions that each node should store.
 ///
-/// The places are distributed one by one. Each goes to the node that has the least for its weight (the Sainte-Laguë
-/// method). A node cannot keep a partition twice. A zone must leave enough places to the other zones. If there are at
-/// most N zones, each of them must keep every partition. What a node or a zone cannot take goes to the others.
+/// Slots are handed out one by one, each to the node that has the fewest relative to its weight (the Sainte-Laguë method). A node cannot store a partition twice, and a zone must leave enough slots for the other zones. If there are at most N zones, each of them must store every partition. Whatever a node or zone cannot take goes to the others.
 fn shares(nodes: &[Claimant], zones: &[u64], partitions: usize, n: usize) -> Vec<i64> {
     let zone_of: Vec<usize> =
         nodes.iter().map(|node| zones.partition_point(|&zone| zone < node.zone)).collect();

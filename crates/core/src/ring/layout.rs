@@ -1,4 +1,4 @@
-//! Defines the homes of all partitions, with the preference lists that follow from them.
+//! The homes of all partitions, and the preference lists derived from them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -8,12 +8,9 @@ use super::token::Partition;
 use crate::id::NodeId;
 
 pub(super) struct Layout {
-    /// The homes of the first partition, then those of the second one, and so on. All partitions have the same number
-    /// of homes.
+    /// The homes of all partitions, concatenated in partition order. Every partition has the same number.
     ///
-    /// Rings of earlier releases contain one home per partition, its owner. The other homes are the owners of the
-    /// partitions that follow. The same rule applies to all rings: if a preference list needs more nodes than the
-    /// partition has homes here, it continues with the homes of the next partition.
+    /// Rings created by older releases list one home per partition, its owner, and the remaining homes are the owners of the following partitions. The same rule applies to all rings: a preference list that needs more nodes than are listed for its partition continues with the homes of the next one.
     homes: Vec<NodeId>,
     /// The first home of each partition.
     owners: Vec<NodeId>,

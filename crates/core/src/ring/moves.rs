@@ -1,4 +1,4 @@
-//! Computes the differences between two assignments of partitions. Operators see them before they commit a ring change.
+//! The differences between two assignments of partitions, which operators review before committing a ring change.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -7,6 +7,7 @@ use super::Partition;
 use crate::id::NodeId;
 
 /// A partition that changes its owner.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
     pub partition: Partition,
@@ -15,15 +16,17 @@ pub struct Move {
 }
 
 /// The number of partitions that a node owns before and after a change.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shares {
     pub node: NodeId,
-    /// This is 0 for a new node.
+    /// 0 for a joining node.
     pub before: u32,
-    /// This is 0 for a node that leaves.
+    /// 0 for a leaving node.
     pub after: u32,
 }
 
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moves {
     /// The partitions that change their owner, in order.
@@ -37,7 +40,7 @@ impl Moves {
     ///
     /// # Panics
     ///
-    /// It panics if the lists have different lengths, because the number of partitions of a cluster never changes.
+    /// Panics if the lists differ in length. The number of partitions of a cluster never changes.
     pub fn between(before: &[NodeId], after: &[NodeId]) -> Self {
         assert_eq!(before.len(), after.len(), "the tables of homes differ in size");
         let mut counts: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();

@@ -4,10 +4,9 @@ use alloc::vec::Vec;
 use super::PREFERENCE_LIST_MAX;
 use crate::id::NodeId;
 
-/// The nodes to contact for a key. All are distinct (section 4.3 of the Dynamo paper).
+/// The distinct nodes to contact for a key (section 4.3 of the Dynamo paper).
 ///
-/// The list starts with the homes, which store the key. Then come the fallbacks, which replace homes that do not
-/// answer, in this order.
+/// The list starts with the homes, which store the key. They are followed by the fallbacks, in the order in which these stand in for unresponsive homes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PreferenceList {
     nodes: Arc<[NodeId]>,
@@ -46,7 +45,7 @@ impl PreferenceList {
         &self.nodes[..self.homes]
     }
 
-    /// Returns the nodes after the homes, in the order in which they replace homes that do not answer.
+    /// Returns the nodes after the homes, in the order in which they stand in for unresponsive homes.
     pub fn fallbacks(&self) -> &[NodeId] {
         &self.nodes[self.homes..]
     }
@@ -57,22 +56,19 @@ impl PreferenceList {
     }
 }
 
-/// Returns, for each partition, the distinct homes of that partition and the following ones, in the order of the ring.
-/// `homes` contains `homes_each` homes of each partition.
+/// Returns, for each partition, the distinct homes of that partition and the following ones, in ring order. `homes` has `homes_each` homes per partition.
 ///
-/// The function goes backwards through the ring. The list of a partition is then the list of the next one with the
-/// partition's own homes in front. The time is therefore proportional to the number of homes, whatever ring another
-/// node sends.
+/// Walks the ring backwards, so that each partition's list is the next one's with its own homes prepended. The time is therefore linear in the number of homes, whatever ring another node sends.
 pub(super) fn distinct_homes(homes: &[NodeId], homes_each: usize) -> Vec<Arc<[NodeId]>> {
     let mut following: Vec<NodeId> = Vec::new();
     let mut lists = Vec::with_capacity(homes.len() / homes_each);
-    // The first lap only finds the homes that follow partition 0 after the end of the ring.
+    // The first lap only collects the homes that the last partitions wrap around to.
     for lap in 0..2 {
-        for (place, home) in homes.iter().enumerate().rev() {
+        for (index, home) in homes.iter().enumerate().rev() {
             following.retain(|other| other != home);
             following.insert(0, *home);
             following.truncate(PREFERENCE_LIST_MAX);
-            if lap == 1 && place.is_multiple_of(homes_each) {
+            if lap == 1 && index.is_multiple_of(homes_each) {
                 lists.push(Arc::from(&following[..]));
             }
         }
@@ -102,7 +98,7 @@ mod tests {
             let homes: Vec<NodeId> =
                 homes.into_iter().take(partitions * each).map(|home| NodeId(home % few.clamp(1, 60))).collect();
             let lists = distinct_homes(&homes, each);
-            let expected = (0..partitions).map(|at| expected_list(&homes, at * each));
+            let expected = (0..partitions).map(|index| expected_list(&homes, index * each));
             lists.len() == partitions && lists.iter().map(|list| list.to_vec()).eq(expected)
         }
     }

@@ -1,8 +1,6 @@
-//! Tells how many homes a key has, in a cluster whose N can be raised.
+//! The number of homes of a key, in a cluster whose N can be raised.
 //!
-//! A ring that lists more homes per partition than the cluster was founded with has that many. So raising N is an ordinary ring change
-//! from one set of homes to a larger one: the new homes fetch the data before any get asks them, and until the change is over, a put
-//! needs a quorum of each set.
+//! If a ring lists more homes per partition than the cluster was bootstrapped with, that number is its N. Raising N is thus an ordinary ring change to a larger set of homes: the new homes fetch the data before any get asks them, and until the change completes, a put needs a quorum in both sets.
 
 use alloc::sync::Arc;
 
@@ -11,7 +9,7 @@ use super::{Partition, Phase, PreferenceList, Ring, Table};
 use crate::id::NodeId;
 
 impl Ring {
-    /// Returns this ring as that of a cluster which was founded with `n`. Without this, a key has as many homes as a caller asks for.
+    /// Returns this ring for a cluster that was bootstrapped with N = `n`. Without this, a key has as many homes as the caller asks for.
     #[doc(hidden)]
     #[must_use]
     pub fn with_founding_n(&self, n: u8) -> Self {
@@ -25,7 +23,7 @@ impl Ring {
         Self(Arc::new(Table { version: *version, members, now, next, founding_n: Some(n) }))
     }
 
-    /// Returns the N of each set of homes, in the order of [`Ring::write_home_sets`]. Without a change, both are equal.
+    /// Returns the N of each set of homes, in the order of [`Ring::write_home_sets`]. They are equal unless a change is in progress.
     #[doc(hidden)]
     pub fn n_of_sets(&self) -> [u8; 2] {
         let next = self.0.next.as_ref().map_or(&self.0.now, |(_, next)| next);

@@ -1,11 +1,13 @@
 use core::fmt;
 
-/// A point on the 64-bit ring: the xxh3-64 hash of bucket type, bucket and key, each preceded by its length as a
-/// 32-bit little-endian integer. This must never change.
+/// A point on the 64-bit ring.
+///
+/// A key's token is the xxh3-64 hash of its bucket type, bucket and key, each prefixed with its length as a 32-bit little-endian integer. This mapping must never change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 
 impl Token {
+    /// Returns the token of a key.
     pub fn of(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Self {
         let mut hasher = xxhash_rust::xxh3::Xxh3::new();
         for part in [bucket_type, bucket, key] {
@@ -15,7 +17,11 @@ impl Token {
         Self(hasher.digest())
     }
 
-    /// The number of `partitions` must be a power of two.
+    /// Returns the partition that contains this token, in a ring with `partitions` partitions.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `partitions` is not a power of two.
     #[inline]
     pub fn partition(self, partitions: u32) -> Partition {
         assert!(partitions.is_power_of_two());
@@ -30,11 +36,12 @@ impl fmt::Debug for Token {
     }
 }
 
-/// The number of one of the Q equal ranges of the ring, from 0.
+/// One of the ring's Q equal token ranges, numbered from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Partition(pub u32);
 
 impl Partition {
+    /// Returns the partition's number as a `usize`.
     pub fn index(self) -> usize {
         self.0 as usize
     }

@@ -1,6 +1,6 @@
-//! Changes the ring so that partitions get new owners without a read quorum that misses a write.
+//! Ring changes, which give partitions new homes without any read quorum missing a write.
 //!
-//! After the operator's commit, a change of owners takes two steps. Each step has its own ring epoch:
+//! After the operator's commit, a change takes two steps, each with its own ring epoch:
 //!
 //! | phase | puts need a quorum of | gets read from | the next step follows when |
 //! |---|---|---|---|
@@ -8,10 +8,7 @@
 //! | [`Phase::Switching`] | the old and the new homes | the new homes | every member knows this phase |
 //! | settled | the (new) homes | the (new) homes | an operator commits a change |
 //!
-//! A step is taken only when **every member knows the previous step, and has finished the requests that it had begun
-//! before**. Therefore, only two neighbouring rows of the table are in use at any time. The reads of each row see the
-//! writes of its neighbours: no node reads from the new homes while another writes only to the old ones, or the other
-//! way round.
+//! A step is taken only once **every member knows of the previous step, and has finished the requests that it started before then**. At most two adjacent rows of the table are therefore in use at any time. The reads of each row see the writes of its neighbours: no node reads from the new homes while another writes only to the old ones, or vice versa.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -21,7 +18,8 @@ use super::layout::Layout;
 use super::{HOMES_MAX, Partition, PreferenceList, Ring, RingError, Table, Token};
 use crate::id::NodeId;
 
-/// The number of a ring state, from 1.
+/// The sequence number of a ring state, starting at 1.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingEpoch(pub u64);
 
@@ -33,10 +31,11 @@ impl RingEpoch {
     }
 }
 
-/// Identifies one state of the ring.
+/// The identity of one ring state.
 ///
 /// Two states can have the same epoch if operators commit changes on both sides of a network partition. All nodes
 /// then choose the state with the higher fingerprint.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingVersion {
     pub epoch: RingEpoch,
@@ -50,7 +49,8 @@ impl fmt::Display for RingVersion {
     }
 }
 
-/// The step of a ring change.
+/// The phase of a ring change.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Phase {
     /// The new homes fetch the data that they lack. Gets read from the old homes.
@@ -60,10 +60,10 @@ pub enum Phase {
 }
 
 /// The nodes that must receive a put.
+#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
-    /// The nodes that gets read from. They also coordinate puts. During a ring change, the last fallbacks are the nodes
-    /// that only the other set of homes and its fallbacks include.
+    /// The nodes that gets read from, which also coordinate puts. During a ring change, the last fallbacks are the nodes that appear only in the other set's preference list.
     pub list: PreferenceList,
     /// The other set of homes during a ring change. A put needs a quorum of these homes as well.
     pub joint: Option<PreferenceList>,
@@ -80,6 +80,7 @@ impl Placement {
     }
 }
 
+#[doc(hidden)]
 impl Ring {
     pub(super) fn settled(epoch: RingEpoch, now: Arc<Layout>) -> Self {
         Self::of(epoch, now, None, None)
@@ -104,15 +105,13 @@ impl Ring {
         Self(Arc::new(Table { version, members, now, next, founding_n }))
     }
 
-    /// Returns a settled ring with the owners of this one, and an epoch lower than that of any other. A new node uses it
-    /// until it learns the current ring. Nodes of all releases can read it.
+    /// Returns a settled ring with the same owners and an epoch lower than any other. A joining node uses it until it learns the current ring. All releases can read it.
     pub(crate) fn with_lowest_epoch(&self) -> Self {
         let owners = self.owners().to_vec();
         Self::settled(RingEpoch(0), Arc::new(Layout::new(owners, self.0.now.owners().len())))
     }
 
-    /// Creates a ring as earlier releases do: it only contains the owner of each partition. The other homes are
-    /// the owners of the partitions that follow.
+    /// Creates a ring as older releases do, listing only the owner of each partition. The remaining homes are the owners of the following partitions.
     pub fn from_parts(
         epoch: RingEpoch,
         owners: Vec<NodeId>,
@@ -125,7 +124,7 @@ impl Ring {
         Self::from_homes(epoch, partitions, owners, next)
     }
 
-    /// Creates a ring from the description that another node has sent: [`Ring::homes`] and [`Ring::next_homes`].
+    /// Reassembles a ring from its [`Ring::homes`] and [`Ring::next_homes`], as sent by another node.
     pub fn from_homes(
         epoch: RingEpoch,
         partitions: u32,
@@ -168,13 +167,12 @@ impl Ring {
         self.0.next.as_ref().map(|(_, next)| next.homes())
     }
 
-    /// Returns the owners that partitions have after the current ring change, if there is one.
+    /// Returns the owners after the current ring change, or the current owners if there is none.
     pub fn base_owners(&self) -> &[NodeId] {
         self.next_owners().unwrap_or(self.owners())
     }
 
-    /// Returns this ring as it will be after the current ring change, if there is one, but with the lowest epoch. A new
-    /// plan starts from it.
+    /// Returns this ring as it will be once any current change completes, but with the lowest epoch. New plans start from it.
     pub(crate) fn base(&self) -> Self {
         let base = self.0.next.as_ref().map_or(&self.0.now, |(_, next)| next);
         self.then(RingEpoch(0), base, None)
@@ -190,14 +188,13 @@ impl Ring {
         all
     }
 
-    /// Checks whether earlier releases can read this ring. If not, all members have a later one.
+    /// Returns whether older releases can read this ring. If not, all members run a newer one.
     pub(crate) fn lists_only_owners(&self) -> bool {
         let len = self.owners().len();
         self.homes().len() == len && self.next_homes().is_none_or(|next| next.len() == len)
     }
 
-    /// Returns the next state of a settled ring, in which the partitions start to move to `homes`. They have the form of
-    /// [`Ring::homes`].
+    /// Returns the successor of a settled ring, in which the partitions start moving to `homes`, given in the form of [`Ring::homes`].
     #[must_use]
     pub fn moving_to(&self, homes: Vec<NodeId>) -> Self {
         debug_assert!(self.phase().is_none(), "a ring change is already in progress");
@@ -219,11 +216,9 @@ impl Ring {
         }
     }
 
-    /// Returns the way back from [`Phase::Copying`]: puts still go to both sets of homes, and gets to the old ones.
+    /// Returns the state that rolls back [`Phase::Copying`]: puts still go to both sets of homes, and gets to the old ones.
     ///
-    /// Another member can take the next step at the same moment. So this state skips an epoch, and wins against that step. The two
-    /// can be in use together, because the puts of both reach both sets. No member gets further, since this node never reports that
-    /// step.
+    /// Another member may take the next step concurrently, so this state skips an epoch in order to win against it. The two can safely coexist, because the puts of both reach both sets. No member gets any further, since this node never acknowledges that step.
     pub(crate) fn reversed(&self) -> Self {
         let Some((Phase::Copying, next)) = &self.0.next else { return self.clone() };
         self.then(self.epoch().next().next(), next, Some((Phase::Switching, Arc::clone(&self.0.now))))
@@ -301,11 +296,11 @@ mod tests {
     #[test]
     fn a_change_takes_two_steps_and_gets_switch_one_step_after_puts() {
         let (ring, copying) = moving();
-        let at = Partition(0);
+        let partition = Partition(0);
         let switching = copying.advanced();
         let settled = switching.advanced();
         let homes = |ring: &Ring| {
-            let Placement { list, joint } = ring.partition_placement(at, 3);
+            let Placement { list, joint } = ring.partition_placement(partition, 3);
             (list.homes().to_vec(), joint.map(|joint| joint.homes().to_vec()))
         };
         let new = vec![NodeId(1), NodeId(2), NodeId(4)];
@@ -315,8 +310,8 @@ mod tests {
         assert_eq!(homes(&settled), (new, None));
         assert_eq!(settled.epoch(), RingEpoch(7));
         assert_eq!(settled.advanced(), settled);
-        assert_eq!(copying.transfer(at, 3), (vec![NodeId(4)], A.to_vec()));
-        assert_eq!(switching.transfer(at, 3).0, []);
+        assert_eq!(copying.transfer(partition, 3), (vec![NodeId(4)], A.to_vec()));
+        assert_eq!(switching.transfer(partition, 3).0, []);
     }
 
     /// Without the joining member, a cluster of three would have no fallbacks during the ring change.

@@ -1,4 +1,4 @@
-//! The results and the news that a store sends to the core.
+//! The results and notifications that a store sends to the core.
 
 use alloc::vec::Vec;
 
@@ -13,16 +13,14 @@ use crate::replica::UpdateError;
 use crate::ring::Partition;
 use crate::version::{Digest, Siblings};
 
-/// A message from the store: the result of a request, or news about durability.
+/// A message from the store: the result of a request, or a notification about the store's state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum StorageCompletion {
     /// The result of [`StorageOp::Read`]. A key without a record has no versions.
     Read { ticket: Ticket, result: Result<Siblings, StorageError> },
-    /// The result of [`StorageOp::Apply`]. Later reads see the update, but it is **not yet durable**. After an error or a
-    /// refusal, no `Synced` follows for this update.
+    /// The result of [`StorageOp::Apply`]. Later reads see the update, but it is **not yet durable**. If it failed or was rejected, no `Synced` follows for it.
     Applied { ticket: Ticket, result: Result<Result<Change, UpdateError>, StorageError> },
-    /// The result of [`StorageOp::ScanHints`]. There are no more keys if it has fewer than the limit, and fewer than
-    /// [`HINT_PAGE_BYTES_MAX`] bytes of values.
+    /// The result of [`StorageOp::ScanHints`]. It is the last page if it has fewer keys than the limit, and fewer than [`HINT_PAGE_BYTES_MAX`] bytes of values.
     Hints { ticket: Ticket, result: Result<Vec<(Key, Siblings)>, StorageError> },
     /// The result of [`StorageOp::TreeHashes`]: one hash for each requested node, in order.
     TreeHashes { ticket: Ticket, result: Result<Vec<TreeHash>, StorageError> },
@@ -38,30 +36,22 @@ pub enum StorageCompletion {
     Occupied { ticket: Ticket, result: Result<Vec<Partition>, StorageError> },
     /// Every applied update with a ticket up to and including `through` is durable.
     Synced { through: Ticket },
-    /// A sync failed. Updates that were applied but not synced may or may not survive. The store refuses all further
-    /// requests.
+    /// A sync failed. Updates that were applied but not synced may or may not survive. The store rejects all later requests.
     SyncFailed,
     /// The result of [`StorageOp::Scan`].
     Found { ticket: Ticket, result: Result<EntryPage, StorageError> },
-    /// The store durably holds this many commits, counted over all boots. The number falls only if the store has lost
-    /// data. Peers remember it, and can thus tell after a restart whether that has happened. The driver sends this before
-    /// anything else after the start, and before the `Synced` of each sync. If a driver never sends it, the node does not
-    /// have this protection.
+    /// The number of commits that the store durably holds, counted over all boots. It decreases only if the store has lost data. Peers remember it, and so can detect such a loss after a restart. The driver sends this first after a start, and before the `Synced` of each sync. A driver that never sends it forgoes this protection.
     ///
-    /// After a start, some of the commits that the store has found may be only in the page cache. The driver then sends
-    /// first the number that it has found, because that shows whether something is missing. After that, it sends the
-    /// lower number that is durable, for the peers.
+    /// After a start, some of the commits found in the store may exist only in the page cache. In that case the driver first sends the number found, which shows whether anything is missing, and then the lower, durable number for the peers.
     Holds { commits: u64 },
-    /// The store has found damage, and goes on under a new id. It may lack records of `partitions`, or show older versions of
-    /// them. `may_hold_reaped`: it cannot rule out values whose tombstones were reaped.
+    /// The store found damage, and continues under a new ID. It may lack records of `partitions`, or return older versions of them. If `may_hold_reaped` is set, it may also contain values whose tombstones were reaped.
     ///
-    /// The driver sends this right after the first `Holds` of each start, until it has saved a state of the cluster that names the
-    /// new id.
+    /// The driver sends this right after the first `Holds` of each start, until it has saved a cluster state that contains the new ID.
     Damaged { partitions: Vec<Partition>, may_hold_reaped: bool },
 }
 
 impl StorageCompletion {
-    /// Returns the ticket of the request that has completed. `None`: this is news about durability.
+    /// Returns the ticket of the completed request, or `None` for a notification.
     pub(crate) fn ticket(&self) -> Option<Ticket> {
         match self {
             Self::Read { ticket, .. }

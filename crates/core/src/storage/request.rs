@@ -18,38 +18,35 @@ use crate::time::WallTime;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StorageRequest {
-    /// The completion contains the same ticket.
+    /// Echoed in the completion.
     pub ticket: Ticket,
     pub op: StorageOp,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum StorageOp {
-    /// The store reads the versions of one key.
+    /// Reads the versions of one key.
     Read { key: Key },
-    /// The store runs [`Update::apply`] on the record of one key.
+    /// Runs [`Update::apply`] on the record of one key.
     Apply { key: Key, update: Update },
-    /// The store lists the keys after `after` that have a hint for `home`, in key order. The store may end the list
-    /// early, as soon as the values have [`HINT_PAGE_BYTES_MAX`] bytes.
+    /// Lists the keys after `after` that have a hint for `home`, in key order. The store may stop early once the values reach [`HINT_PAGE_BYTES_MAX`] bytes.
     ScanHints { home: NodeId, after: Option<Key>, limit: u32 },
-    /// The store returns the hashes of some nodes of a partition's [`MerkleTree`](crate::anti_entropy::MerkleTree). The
-    /// tree must match the stored records at all times.
+    /// Returns the hashes of some nodes of a partition's [`MerkleTree`](crate::anti_entropy::MerkleTree). The tree must match the stored records at all times.
     TreeHashes { partition: Partition, nodes: Vec<TreeNode> },
-    /// The store lists the stored keys in some leaves of a partition.
+    /// Lists the stored keys in some leaves of a partition.
     LeafKeys { partition: Partition, leaves: Vec<Leaf> },
-    /// The store reads a page of a partition's records after `after`, in key order. Records with hints are left out.
+    /// Reads a page of a partition's records after `after`, in key order, skipping those with hints.
     ScanPartition { partition: Partition, after: Option<Key>, limit: u32 },
-    /// The store reads a page of the [reapable](crate::internal::Record::is_reapable) records after `after`, in key order.
+    /// Reads a page of the [reapable](crate::internal::Record::is_reapable) records after `after`, in key order: those that have only tombstones and no hints. Records that are still waiting under a [retention timestamp](crate::internal::Stamp) are skipped. [`ScanExpired`](Self::ScanExpired) returns them when the wait is over.
     ScanTombstones { after: Option<Key>, limit: u32 },
-    /// The store returns the digest of each key's versions, and whether the key has hints.
+    /// Returns the digest of each key's versions, and whether the key has hints.
     Names { keys: Vec<Key> },
-    /// The store saves the cluster's state, and replaces the one saved before.
+    /// Saves the cluster state, replacing the previous one.
     SaveCluster { cluster: Arc<Cluster> },
-    /// The store lists the partitions that have at least one record.
+    /// Lists the partitions that have at least one record.
     Occupied,
-    /// The store reads a page of the stored keys, buckets or index entries. Keys that have only tombstones are left out.
+    /// Reads a page of the stored keys, buckets or index entries, skipping keys that have only tombstones.
     Scan { scan: Box<Scan> },
-    /// The store reads the first page of the records that are [due](crate::internal::Record::is_due): those with a value that has
-    /// expired at `now`, and then those whose tombstones have waited since `stamped_by` or longer, each earliest first.
+    /// Reads the first page of the records that are [due](crate::internal::Record::is_due): first those with a value that has expired by `now`, then those whose tombstones are waiting under a [retention timestamp](crate::internal::Stamp) of `stamped_by` or earlier. Each group is ordered earliest first.
     ScanExpired { now: WallTime, stamped_by: WallTime, limit: u32 },
 }

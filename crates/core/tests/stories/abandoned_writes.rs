@@ -1,4 +1,4 @@
-//! Tests writes that reach the disk or the other homes after their client has given up.
+//! Writes that reach the disk or the other homes after their client has timed out.
 
 use cartwheel_core::id::RequestId;
 use cartwheel_core::internal::Event;
@@ -9,7 +9,7 @@ use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
 
 #[test]
-fn only_a_numbered_repetition_keeps_a_first_attempt_from_returning_after_a_delete() {
+fn only_a_numbered_retry_keeps_a_first_attempt_from_returning_after_a_delete() {
     for (number, returns) in [(0, true), (1, false)] {
         let mut cluster = TestCluster::new(3);
         cluster.cut.insert(1);
@@ -40,7 +40,7 @@ fn attempts_are_numbered_only_when_all_members_know_the_rule() {
 }
 
 #[test]
-fn a_busy_node_still_knows_a_request_when_its_client_repeats_it() {
+fn a_busy_node_still_recognizes_a_retry() {
     let mut cluster = TestCluster::new(3);
     let first = cluster.put_as(1, 1 << 64, "milk", Context::EMPTY);
     cluster.delete_key(1, key(), cluster.reply(first).unwrap().as_ref().unwrap().context());
@@ -54,7 +54,7 @@ fn a_busy_node_still_knows_a_request_when_its_client_repeats_it() {
 }
 
 #[test]
-fn a_write_that_still_waits_for_the_disk_when_its_time_is_up_is_cancelled() {
+fn a_write_that_still_waits_for_the_disk_at_its_deadline_is_cancelled() {
     let mut cluster = TestCluster::new(3);
     cluster.hung = [1].into();
     cluster.can_cancel = false;

@@ -1,4 +1,4 @@
-//! Changes data types at nodes that have missed a delete, or another node's attempt of an increment.
+//! Operations on data types at nodes that have missed a delete, or another node's attempt at an increment.
 
 use cartwheel_core::datatype::{MergedValue, Op, REQUESTS_MAX, State};
 use cartwheel_core::id::CallId;
@@ -16,7 +16,7 @@ fn increment_with(cluster: &mut TestCluster, node: u64, request: u128, amount: i
 
 fn increment(cluster: &mut TestCluster, node: u64, amount: i64) {
     let call = increment_with(cluster, node, amount as u128, amount, Quorum::Default);
-    // The read before a change waits for a node that has only just fallen silent.
+    // The read that precedes an operation waits for a node that has only just become unresponsive.
     if cluster.reply(call).is_none() && !cluster.cut.is_empty() {
         cluster.advance(SHORT);
     }
@@ -68,7 +68,7 @@ fn homes_that_have_all_missed_a_delete_do_not_trust_each_other() {
         let mut cluster = settled_cluster(5);
         let call = increment_with(&mut cluster, 1, 1, 1, Quorum::All);
         let homes: Vec<u64> =
-            cluster.reply(call).unwrap().as_ref().unwrap().by.iter().map(|it| it.0).collect();
+            cluster.reply(call).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
         let context = cluster.reply(call).unwrap().as_ref().unwrap().context();
         let other = (1..=5).find(|node| !homes.contains(node)).unwrap();
         cluster.cut.extend(&homes[..missed]);
@@ -135,7 +135,7 @@ fn a_node_that_is_cut_off_counts_only_what_it_can_acknowledge() {
 }
 
 #[test]
-fn a_retry_without_a_number_counts_once_after_many_increments_beside_a_partition() {
+fn a_retry_without_a_number_counts_once_after_many_increments_during_a_partition() {
     const AMOUNT: i64 = 1 << 32;
     let mut cluster = settled_cluster(3);
     increment(&mut cluster, 3, 1);

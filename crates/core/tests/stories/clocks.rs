@@ -1,4 +1,4 @@
-//! Tests that one wrong clock does not decide about expiry. n1 is a home of the key, and n4 forwards its writes.
+//! One wrong clock must not determine expiry. n1 is a home of the key, and n4 forwards its writes.
 
 use std::time::Duration;
 
@@ -22,9 +22,9 @@ fn cluster() -> TestCluster {
     cluster
 }
 
-/// Returns as soon as the node takes part.
+/// Restarts a node with its clock ahead by `lead`, and waits until it is serving.
 fn restart(cluster: &mut TestCluster, node: u64, lead: Duration) {
-    // The time is the number of the boot, so it must differ from the last one.
+    // The current time serves as the boot count, so it must differ from the previous one.
     cluster.advance(SHORT);
     cluster.clock_leads.insert(node, lead);
     cluster.restart(node);
@@ -54,7 +54,7 @@ fn increment(cluster: &mut TestCluster, node: u64) -> String {
     );
     cluster.advance(SHORT);
     let value = MergedValue::of_any(&cluster.reply(call).unwrap().as_ref().unwrap().siblings).unwrap();
-    let State::Counter(counter) = value.state() else { panic!("{value:?} is no counter") };
+    let State::Counter(counter) = value.state() else { panic!("{value:?} is not a counter") };
     counter.value().to_string()
 }
 
@@ -116,7 +116,7 @@ fn a_change_through_a_clock_that_is_ahead_keeps_the_data_type_even_without_readi
 #[test]
 fn a_change_through_a_clock_that_is_behind_revives_no_data_type() {
     let mut cluster = cluster();
-    // No sweeper may do the work of the change.
+    // Keep the sweeper from expiring the value before the operation does.
     cluster.expiry_interval = Some(RIGHT);
     for (node, lead) in [(1, BEHIND), (2, RIGHT), (3, RIGHT)] {
         restart(&mut cluster, node, lead);

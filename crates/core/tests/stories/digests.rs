@@ -1,5 +1,4 @@
-//! Tests gets of large values: one home sends its state, and the others send digests. The homes of the key are n1, n2 and
-//! n3.
+//! Gets of large values, for which one home sends its state and the others send digests. The key's homes are n1, n2 and n3.
 
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use cartwheel_core::{ClientError, Quorum, QuorumKind};
 use crate::LONG;
 use crate::lab::TestCluster;
 
-/// This time is longer than a get waits for a state, and much shorter than the replica timeout.
+/// Longer than a get waits for a state, but much shorter than the replica timeout.
 const SOON: Duration = Duration::from_millis(10);
 
 fn large(letter: &str) -> &'static str {
@@ -26,7 +25,7 @@ fn cluster_with_large_value(nodes: u64) -> (TestCluster, Context) {
     (cluster, context)
 }
 
-/// Returns the numbers of digests and of states that nodes have sent to gets.
+/// Returns how many digests and how many states the nodes have sent in reply to gets.
 fn replies(cluster: &TestCluster) -> (usize, usize) {
     let count = |what| cluster.log.iter().filter(|line| line.contains(what)).count();
     (count(": holds the digest"), count(": holds ["))
@@ -39,8 +38,7 @@ fn first_letters(cluster: &TestCluster, get: CallId) -> String {
     letters.into_iter().collect()
 }
 
-/// Gets the key from all homes with the help of `node`. It returns the first letters of the values, and the
-/// [`replies`].
+/// Gets the key from all homes, with `node` as coordinator. Returns the first letters of the values, and the [`replies`].
 fn get_from_all(cluster: &mut TestCluster, node: u64) -> (String, (usize, usize)) {
     cluster.log.clear();
     let get = cluster.get(node, Quorum::All);
@@ -93,7 +91,7 @@ fn a_get_does_not_wait_for_a_slow_home() {
         assert_eq!(first_letters(&cluster, get), "a");
     }
     assert_eq!(replies(&cluster), (4, 2), "only one of the others is asked for its state");
-    // Now n2 fails, too, after it has sent its digest.
+    // n2 fails too, after sending its digest.
     let get = cluster.get(4, Quorum::Default);
     cluster.cut.insert(2);
     cluster.advance(SOON);
@@ -107,7 +105,7 @@ fn a_get_does_not_wait_for_a_slow_home() {
 }
 
 #[test]
-fn a_home_that_cannot_read_its_record_is_replaced_at_once() {
+fn a_home_that_cannot_read_its_record_is_replaced_immediately() {
     let (mut cluster, _) = cluster_with_large_value(5);
     cluster.broken.insert(1);
     for node in [4, 1] {
@@ -116,7 +114,7 @@ fn a_home_that_cannot_read_its_record_is_replaced_at_once() {
     }
 }
 
-/// The home is asked for its state after it has sent a digest, and has stored another write meanwhile.
+/// The home is asked for its state after sending a digest, and has stored another write in the meantime.
 #[test]
 fn a_state_may_be_newer_than_its_digest() {
     let (mut cluster, context) = cluster_with_large_value(5);

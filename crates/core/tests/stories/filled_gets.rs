@@ -1,4 +1,4 @@
-//! Tests gets for which too few homes can be reached.
+//! Sloppy reads: gets for which too few homes are reachable.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ fn cluster_without(cut: &[u64]) -> TestCluster {
 }
 
 #[test]
-fn a_fallback_fills_the_quorum_of_the_last_home_and_at_once_when_the_others_are_known_to_be_away() {
+fn a_fallback_completes_the_quorum_of_the_last_home_without_delay_once_the_others_are_known_to_be_down() {
     let mut cluster = cluster_without(&[2, 3]);
     let first = cluster.get(5, Quorum::Default);
     cluster.advance(SECOND);
@@ -33,7 +33,7 @@ fn a_fallback_fills_the_quorum_of_the_last_home_and_at_once_when_the_others_are_
 }
 
 #[test]
-fn empty_fallbacks_prove_nothing_alone_or_beside_a_home_that_has_lost_its_disk() {
+fn empty_fallbacks_prove_nothing_alone_or_with_a_home_that_has_lost_its_disk() {
     let mut without_disk = cluster_without(&[2, 3]);
     without_disk.lose_disk(1);
     for mut cluster in [cluster_without(&[1, 2, 3]), without_disk] {
@@ -45,7 +45,7 @@ fn empty_fallbacks_prove_nothing_alone_or_beside_a_home_that_has_lost_its_disk()
 }
 
 #[test]
-fn requests_that_demand_more_are_not_filled() {
+fn stricter_requests_do_not_use_sloppy_reads() {
     let mut cluster = TestCluster::new(5);
     cluster.cut.extend([2, 3]);
     let calls = [
@@ -104,7 +104,7 @@ fn gets_repair_a_home_whose_replies_are_always_late() {
 }
 
 #[test]
-fn a_remove_does_not_say_that_an_element_is_missing_unless_enough_homes_have_said_so() {
+fn a_remove_reports_a_missing_element_only_if_enough_homes_agree() {
     for cut in [&[2, 3][..], &[1, 2, 3]] {
         let mut cluster = TestCluster::new(5);
         cluster.cut.extend(cut);

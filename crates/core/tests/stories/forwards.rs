@@ -1,4 +1,4 @@
-//! Tests that a forwarded put takes effect once, whatever happens to its messages and to its coordinator.
+//! A forwarded put must take effect once, whatever happens to its messages and its coordinator.
 
 use cartwheel_core::id::RequestId;
 use cartwheel_core::internal::Message;
@@ -22,7 +22,7 @@ fn is_found(cluster: &mut TestCluster) -> bool {
 }
 
 #[test]
-fn a_node_that_was_given_up_does_not_execute_the_put_later() {
+fn an_abandoned_coordinator_does_not_execute_the_put_later() {
     let mut cluster = TestCluster::new(5);
     cluster.is_delayed = |from, to, _| from == 1 || to == 1;
     let put = cluster.put(5, "milk", Context::EMPTY);
@@ -32,7 +32,7 @@ fn a_node_that_was_given_up_does_not_execute_the_put_later() {
     cluster.end_delays();
     cluster.advance(SHORT);
     assert!(!is_found(&mut cluster));
-    assert_eq!(cluster.status(1).requests_running(), 0, "it has forgotten the offer");
+    assert_eq!(cluster.status(1).requests_running(), 0, "n1 has forgotten the offer");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn the_forwarder_finishes_the_put_of_a_dead_coordinator_under_the_same_dot() {
 }
 
 #[test]
-fn a_coordinator_that_dies_before_it_sends_the_write_does_not_cost_the_whole_timeout() {
+fn a_coordinator_that_dies_before_it_sends_the_write_fails_the_put_before_the_full_timeout() {
     let mut cluster = TestCluster::new(5);
     cluster.timeout = Some(6 * LONG);
     cluster.is_delayed = |_, _, message| matches!(message, Message::Replica(ReplicaMessage::Write { .. }));
@@ -94,7 +94,7 @@ fn a_coordinator_that_dies_before_it_sends_the_write_does_not_cost_the_whole_tim
 }
 
 #[test]
-fn a_coordinator_that_waits_for_replicas_is_not_given_up() {
+fn a_coordinator_that_waits_for_replicas_is_not_abandoned() {
     let mut cluster = TestCluster::new(5);
     cluster.timeout = Some(6 * LONG);
     cluster.unsynced = (1..=5).map(|node| (node, Vec::new())).collect();

@@ -1,5 +1,4 @@
-//! Provides a small cluster for tests, without a real network and real disks. Messages are delivered and updates are
-//! synced at once, unless a test prevents it.
+//! A small in-memory cluster for tests. Messages are delivered and updates synced immediately, unless a test prevents it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -31,9 +30,9 @@ pub struct TestCluster {
     nodes: BTreeMap<u64, Node>,
     disks: BTreeMap<u64, BTreeMap<Key, Record>>,
     clusters: BTreeMap<u64, Arc<Cluster>>,
-    /// The first ring of the cluster, as nodes that start from now on would create it.
+    /// The cluster's first ring, as nodes started from now on would create it.
     founding_ring: Ring,
-    /// The N with which the cluster was founded, if it is lower than the default.
+    /// The N with which the cluster was bootstrapped, if lower than the default.
     founding_n: Option<u8>,
     disks_lost: BTreeMap<u64, u64>,
     messages: VecDeque<(u64, u64, Message)>,
@@ -48,34 +47,33 @@ pub struct TestCluster {
     pub broken: BTreeSet<u64>,
     /// Nodes whose disks never complete an update, and report no error either.
     pub hung: BTreeSet<u64>,
-    /// This is true if hung disks have not begun their updates, so that these can be cancelled.
+    /// Whether hung disks have not started their updates, so that these can be cancelled.
     pub can_cancel: bool,
-    /// Selects messages by sender, receiver and content. They wait in `delayed`.
+    /// Selects the messages to hold back in `delayed`, by sender, receiver and content.
     pub is_delayed: fn(u64, u64, &Message) -> bool,
     pub delayed: Vec<(u64, u64, Message)>,
-    /// The timeout of requests from now on.
+    /// The timeout of subsequent requests.
     pub timeout: Option<Duration>,
-    /// The limit for hints on nodes that start from now on.
+    /// The hint limit of nodes started from now on.
     pub hint_bytes_max: u64,
-    /// The limit for siblings on nodes that start from now on.
+    /// The sibling limit of nodes started from now on.
     pub siblings_bytes_max: Option<u64>,
     pub data_type_bytes_max: Option<u64>,
-    /// The address of nodes that start from now on.
+    /// The address of nodes started from now on.
     pub address: &'static str,
-    /// Nodes that start with `None` behave like earlier releases, which know no digests.
+    /// Nodes started with `None` behave like older releases, which do not support digests.
     pub digest_reply_bytes_min: Option<u64>,
-    /// These two are settings of nodes that start from now on.
+    /// This and the next setting apply to nodes started from now on.
     pub fallbacks_fill_reads: bool,
     pub announces_features: bool,
-    /// Nodes that start with `None` neither sweep nor compare clocks.
+    /// Nodes started with `None` neither sweep nor compare clocks.
     pub expiry_interval: Option<Duration>,
     pub tombstone_retention: Option<Duration>,
-    /// The wall clocks of these nodes are ahead by so much.
+    /// How far ahead each node's wall clock is.
     pub clock_leads: BTreeMap<u64, Duration>,
     /// Nodes whose outgoing messages are dropped.
     pub silent: BTreeSet<u64>,
-    /// Everything that happened, with one line for each event. Messages for anti-entropy, membership and failure
-    /// detection are left out.
+    /// Everything that happened, one line per event, except messages for anti-entropy, membership and failure detection.
     pub log: Vec<String>,
 }
 
@@ -95,9 +93,9 @@ pub fn key_in(bucket_type: &[u8], bucket: &[u8]) -> Key {
     found.expect("one of 1,000 keys has these homes")
 }
 
-/// Returns a ring in which the homes of each partition are consecutive nodes, so that the tests can name them.
+/// Returns a ring in which the homes of each partition are consecutive nodes, so that tests can predict them.
 fn ring(nodes: u64) -> Ring {
-    let homes = (0..u64::from(PARTITIONS)).flat_map(|at| (at..at + 3).map(|home| NodeId(home % nodes + 1)));
+    let homes = (0..u64::from(PARTITIONS)).flat_map(|first| (first..first + 3).map(|home| NodeId(home % nodes + 1)));
     Ring::from_homes(RingEpoch::FIRST, PARTITIONS, homes.collect(), None).unwrap()
 }
 
@@ -106,7 +104,7 @@ fn ring_with_n(nodes: u64, n: u8) -> Ring {
 }
 
 fn ring_of_earlier_release(nodes: u64) -> Ring {
-    let owners = (0..u64::from(PARTITIONS)).map(|at| NodeId(at % nodes + 1)).collect();
+    let owners = (0..u64::from(PARTITIONS)).map(|index| NodeId(index % nodes + 1)).collect();
     Ring::from_parts(RingEpoch::FIRST, owners, None).unwrap()
 }
 
@@ -117,7 +115,7 @@ pub struct DiskCopy {
 }
 
 impl DiskCopy {
-    /// Changes the copy as `cartwheel restore` does.
+    /// Modifies the copy as `cartwheel restore` does.
     pub fn restored(self) -> Self {
         Self { cluster: Arc::new(self.cluster.restored(NodeId(self.node))), ..self }
     }
@@ -128,7 +126,7 @@ impl TestCluster {
         Self::founded(nodes, ring(nodes), None)
     }
 
-    /// Returns a cluster with one founder and N = 1.
+    /// Returns a cluster with one founding member and N = 1.
     pub fn of_one() -> Self {
         Self::with_n(1, 1)
     }
@@ -137,12 +135,12 @@ impl TestCluster {
         Self::founded(nodes, ring_with_n(nodes, n), Some(n))
     }
 
-    /// Lets the configurations of nodes that start from now on list the first `nodes` as members.
+    /// Makes nodes started from now on list the first `nodes` as members in their configuration.
     pub fn list_members(&mut self, nodes: u64) {
         self.founding_ring = ring_with_n(nodes, self.founding_n.unwrap_or(3));
     }
 
-    /// Returns a cluster that an earlier release has founded. From now on, nodes start with this release.
+    /// Returns a cluster bootstrapped by an older release. Nodes started from now on run this release.
     pub fn of_earlier_release(nodes: u64) -> Self {
         let mut cluster = Self::founded(nodes, ring_of_earlier_release(nodes), None);
         cluster.founding_ring = ring(nodes);
@@ -195,14 +193,14 @@ impl TestCluster {
         cluster
     }
 
-    /// Starts a node that is not a founder. It announces itself, and waits until an operator lets it join.
+    /// Starts a joining node. It announces itself and waits until an operator admits it.
     pub fn start_new_node(&mut self, node: u64) {
         self.disks.insert(node, BTreeMap::new());
         self.start(node);
         self.deliver_messages();
     }
 
-    /// Starts nodes whose configurations list them as members, together with all nodes of lower numbers.
+    /// Starts nodes whose configurations list them as members, along with all lower-numbered nodes.
     pub fn start_as_founders(&mut self, nodes: RangeInclusive<u64>) {
         self.founding_ring = ring(*nodes.end());
         for node in nodes {
@@ -219,7 +217,7 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Describes the cluster as `node` knows it, and the number of partitions that each node owns.
+    /// Describes the cluster as `node` sees it, and the number of partitions that each node owns.
     pub fn show_cluster(&self, node: u64) -> String {
         let cluster = self.nodes[&node].status().cluster().clone();
         let mut shares: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -232,12 +230,12 @@ impl TestCluster {
         self.nodes[&node].status()
     }
 
-    /// Returns the properties of the bucket of [`key`], as a node knows them.
+    /// Returns the properties of the bucket of [`key`], as `node` sees them.
     pub fn props(&self, node: u64) -> Props {
         self.nodes[&node].status().cluster().props_of(&Bucket::of(&key()))
     }
 
-    /// A node that has run before keeps its disk, but not its memory.
+    /// Starts a node. One that has run before keeps its disk, but not its memory.
     pub fn start(&mut self, node: u64) {
         let config = Config {
             hint_bytes_max: self.hint_bytes_max,
@@ -282,8 +280,7 @@ impl TestCluster {
         self.restart(node);
     }
 
-    /// Restarts a node that has run with an earlier release on an empty disk. That release could not read the cluster's
-    /// state, and has saved the one with which it would have founded the cluster itself.
+    /// Restarts a node that has run an older release on an empty disk. That release could not read the cluster state, and saved the one with which it would have bootstrapped the cluster itself.
     pub fn upgrade_after_lost_disk(&mut self, node: u64) {
         *self.disks_lost.entry(node).or_default() += 1;
         self.disks.insert(node, BTreeMap::new());
@@ -312,7 +309,7 @@ impl TestCluster {
         DiskCopy { node, records: self.disks[&node].clone(), cluster: Arc::clone(&self.clusters[&node]) }
     }
 
-    /// Restarts all nodes at once, and those of `copies` on these copies of their disks.
+    /// Restarts all nodes simultaneously, first replacing the disks for which there are `copies`.
     pub fn restart_all(&mut self, copies: Vec<DiskCopy>) {
         for DiskCopy { node, records, cluster } in copies {
             self.disks.insert(node, records);
@@ -334,8 +331,8 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Restarts a node, and lets enough time pass for it to stop waiting for peers that do not answer.
-    pub fn restart_beside_silent_peers(&mut self, node: u64) {
+    /// Restarts a node, and advances time until it has stopped waiting for unresponsive peers.
+    pub fn restart_with_silent_peers(&mut self, node: u64) {
         self.restart(node);
         self.advance(Duration::from_secs(1));
     }
@@ -359,7 +356,7 @@ impl TestCluster {
         Now { monotonic: self.now, wall: WallTime((self.now + lead).0 / 1_000) }
     }
 
-    /// Tells `node` the time of all other nodes.
+    /// Gives `node` a reading of every other node's clock.
     pub fn read_clocks(&mut self, node: u64) {
         for peer in (1..=self.nodes.len() as u64).filter(|peer| *peer != node) {
             let reading = ClockReading::new(NodeId(peer), self.clock(node), self.clock(peer).wall);
@@ -437,7 +434,7 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Collects all parts of a listing. It requests each part after the previous one, and waits for late ones.
+    /// Collects all parts of a listing, requesting each after the previous one and waiting for late ones.
     pub fn collect_listing(&mut self, node: u64, call: CallId) -> Result<Vec<Entry>, ListingError> {
         let mut all = Vec::new();
         for _ in 0..100_000 {
@@ -496,7 +493,7 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Syncs the updates of a disk in `unsynced`, but none of the later ones.
+    /// Syncs the pending updates of a disk in `unsynced`, and keeps holding back later ones.
     pub fn sync_once(&mut self, node: u64) {
         let tickets = self.unsynced.get_mut(&node).map(std::mem::take).unwrap_or_default();
         if let Some(through) = tickets.last().copied() {
@@ -509,7 +506,7 @@ impl TestCluster {
         self.disks[&node].len()
     }
 
-    /// Makes the sync of a disk in `unsynced` fail. The disk fails from now on.
+    /// Fails the sync of a disk in `unsynced`. The disk stays broken.
     pub fn fail_sync(&mut self, node: u64) {
         self.unsynced.remove(&node);
         self.broken.insert(node);
@@ -529,7 +526,7 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Lets time pass, and handles the timers that become due.
+    /// Advances time, and fires the timers that become due.
     pub fn advance(&mut self, time: Duration) {
         let end = self.now + time;
         loop {
@@ -550,7 +547,7 @@ impl TestCluster {
         let mut carried = 0;
         while let Some((from, to, message)) = self.messages.pop_front() {
             carried += 1;
-            assert!(carried < 1_000_000, "n{from} and n{to} answer each other for ever: {message:?}");
+            assert!(carried < 1_000_000, "n{from} and n{to} answer each other forever: {message:?}");
             if !self.cut.contains(&from) && !self.cut.contains(&to) {
                 self.handle(to, Input::Peer { from: NodeId(from), message });
             }

@@ -7,7 +7,7 @@ use cartwheel_core::{AdminOp, ClientError, Quorum};
 
 use crate::lab::TestCluster;
 
-/// At every moment, a request of a client is running. It must not keep the member in the cluster.
+/// A client request is in flight at all times, which must not keep the member from leaving.
 #[test]
 fn a_member_leaves_while_clients_keep_sending_requests() {
     let mut cluster = TestCluster::new(5);

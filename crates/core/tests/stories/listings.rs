@@ -37,7 +37,7 @@ fn fill(cluster: &mut TestCluster, count: u32) {
     }
 }
 
-/// Sets the number of homes of the keys of a bucket, so that all nodes know it at once.
+/// Sets a bucket's `n_val` on every node, so that it takes effect immediately.
 fn set_n_val(cluster: &mut TestCluster, name: &str, n_val: u8) {
     for node in 1..=5 {
         let props = Props { n_val: Some(n_val), ..Props::default() };
@@ -107,7 +107,7 @@ fn a_listing_waits_until_the_client_has_taken_the_last_part() {
     cluster.advance(SHORT);
     let before = scans_sent(&cluster);
     cluster.advance(LONG);
-    assert_eq!(scans_sent(&cluster), before, "the caller has its part, and does nothing");
+    assert_eq!(scans_sent(&cluster), before, "no scans until the caller asks for the next part");
     assert_eq!(key_texts(&cluster.collect_listing(1, call).unwrap()), even_names(5_000));
     assert!(scans_sent(&cluster) > before);
 }
@@ -126,8 +126,7 @@ fn other_homes_replace_a_node_that_stops_answering_during_a_listing() {
     assert_eq!(key_texts(&cluster.collect_listing(1, call).unwrap()), even_names(6_000));
 }
 
-/// During the listing, each node that has sent a page to n1 fails before the next one. It is back when another node has
-/// taken its place.
+/// During the listing, each node that has sent a page to n1 fails before the next one. It comes back once another node has taken over.
 #[test]
 #[ignore = "second tier: slow"]
 fn homes_that_fail_one_after_the_other_do_not_end_a_listing() {
@@ -269,7 +268,7 @@ fn after_a_bucket_gets_more_homes_every_node_lists_it() {
 }
 
 #[test]
-fn pages_of_an_index_have_no_gaps_and_no_repetitions() {
+fn pages_of_an_index_have_no_gaps_and_no_duplicates() {
     let mut cluster = TestCluster::new(5);
     fill(&mut cluster, 100);
     for number in 0..10 {
@@ -335,5 +334,5 @@ fn a_node_refuses_to_scan_partitions_that_it_does_not_hold() {
     cluster.deliver(2, 1, Message::Coverage(ListingMessage::Ask { op: OpId(1), n: 3, scan }));
     let line =
         cluster.log.iter().find(|line| line.starts_with("n1 > n2: NotHere")).expect("n1 refuses the scan");
-    assert!(line.contains("Partition(64)"), "of a ring of 64: {line}");
+    assert!(line.contains("Partition(64)"), "the ring has only 64 partitions: {line}");
 }

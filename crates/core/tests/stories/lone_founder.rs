@@ -1,4 +1,4 @@
-//! Tests a node whose configuration lists only itself.
+//! A node whose configuration lists only itself.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use cartwheel_core::{AdminOp, Quorum};
 use crate::LONG;
 use crate::lab::TestCluster;
 
-/// n1 has founded a cluster that has three members now. It has been away for a while, and starts on an empty disk.
+/// n1 bootstrapped a cluster that has grown to three members. It has been down for a while, and restarts on an empty disk.
 fn after_the_loss_of_its_disk() -> TestCluster {
     let mut cluster = TestCluster::of_one();
     cluster.put(1, "milk", Context::EMPTY);
@@ -39,7 +39,7 @@ fn a_lone_founder_that_lost_its_disk_returns_to_its_cluster_before_it_answers() 
 }
 
 #[test]
-fn a_lone_founder_founds_nothing_while_former_peers_call_it() {
+fn a_lone_founder_does_not_bootstrap_while_former_peers_contact_it() {
     let mut cluster = after_the_loss_of_its_disk();
     cluster.is_delayed = |_, to, message| to == 1 && matches!(message, Message::Membership(_));
     cluster.advance(3 * LONG);

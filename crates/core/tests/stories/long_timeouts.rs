@@ -1,4 +1,4 @@
-//! Tests requests that may wait far longer than the background work of the nodes.
+//! Requests whose timeouts are far longer than the nodes' background work takes.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
@@ -33,7 +33,7 @@ fn a_put_succeeds_when_the_missing_home_is_back() {
 }
 
 #[test]
-fn a_repetition_with_a_smaller_quorum_outlives_the_first_attempt() {
+fn a_retry_with_a_smaller_quorum_outlives_the_first_attempt() {
     let mut cluster = TestCluster::new(3);
     cluster.cut.insert(3);
     let [first, again] = [(LONG, all()), (3 * LONG, WriteOptions::default())].map(|(timeout, options)| {

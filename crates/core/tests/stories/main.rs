@@ -1,4 +1,4 @@
-//! Tests puts and gets on a small cluster. Each test checks one guarantee.
+//! Tests of puts and gets on a small cluster. Each checks one guarantee.
 
 mod abandoned_writes;
 mod catching_up;
@@ -45,7 +45,7 @@ fn a_put_is_acknowledged_only_after_w_copies_are_durable() {
     let put = cluster.put(1, "milk", Context::EMPTY);
     assert_eq!(cluster.reply(put), None, "applied everywhere, durable nowhere");
     cluster.sync(3);
-    assert_eq!(cluster.reply(put), None, "durable on one node of two");
+    assert_eq!(cluster.reply(put), None, "durable on only one of the two required nodes");
     cluster.sync(1);
     let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
     assert_eq!(by, [3, 1]);
@@ -80,7 +80,7 @@ fn a_fallback_keeps_a_hint_for_a_silent_home_and_delivers_it() {
     cluster.cut.clear();
     cluster.advance(LONG);
     assert_eq!(cluster.disk(2), (vec!["milk".into()], vec![]));
-    assert_eq!(cluster.disk(4), (vec![], vec![]), "n4 is no home: it drops what it delivered");
+    assert_eq!(cluster.disk(4), (vec![], vec![]), "n4 is not a home: it drops what it delivered");
     assert_eq!(cluster.count_events(|event| matches!(event, Event::HintDelivered { .. })), 1);
 }
 
@@ -134,8 +134,7 @@ fn a_forged_context_does_not_block_later_writes() {
     let actor = dot(&cluster, first).actor;
     let next_ones = (1..=100).map(|after| Actor { sequence: actor.sequence + after, ..actor });
     let claimed = |counter| next_ones.clone().map(move |actor| Dot { actor, counter });
-    // This context also contains a dot of the actor that n1 uses now. It looks as if n1 had forgotten that dot, so n1
-    // cannot use the actor any more.
+    // This context also contains a dot of n1's current actor. It looks as if n1 had forgotten that dot, so n1 has to retire the actor.
     let seen = |counter| Context(claimed(counter).chain([Dot { actor, counter }]).collect());
     for counter in [u64::MAX, u64::MAX - 1, Dot::COUNTER_MAX, Dot::COUNTER_MAX - 1] {
         let forged = cluster.put(1, "forged", seen(counter));
@@ -208,7 +207,7 @@ fn a_node_that_does_not_answer_is_suspected_and_no_longer_waited_for() {
     }
     assert_eq!(cluster.count_events(|event| matches!(event, Event::Suspected { node } if node.0 == 2)), 1);
     cluster.put(1, "milk", Context::EMPTY);
-    assert_eq!(cluster.disk(4).1, [2], "the fallback is asked at once");
+    assert_eq!(cluster.disk(4).1, [2], "the fallback is asked immediately");
     cluster.cut.clear();
     cluster.advance(LONG);
     assert!(
@@ -245,7 +244,7 @@ fn anti_entropy_restores_missing_records() {
     cluster.wipe(2);
     cluster.advance(Duration::from_secs(200));
     assert_eq!(cluster.disk(2).0, ["milk"]);
-    assert_eq!(cluster.disk(4), (vec![], vec![]), "n4 is no home");
+    assert_eq!(cluster.disk(4), (vec![], vec![]), "n4 is not a home");
     let repairs = cluster.count_events(|event| matches!(event, Event::AntiEntropyRepair { .. }));
     assert_eq!(repairs, 1);
     cluster.advance(Duration::from_secs(200));
@@ -293,7 +292,7 @@ fn conditional_puts_are_applied_only_if_the_condition_holds() {
 }
 
 #[test]
-fn a_repeated_conditional_put_does_not_fail_because_of_itself() {
+fn a_retried_conditional_put_does_not_fail_because_of_itself() {
     let mut cluster = TestCluster::new(5);
     let op = || ClientOp::Put {
         context: Context::EMPTY,
@@ -308,7 +307,7 @@ fn a_repeated_conditional_put_does_not_fail_because_of_itself() {
     }
     let other = cluster.ask(1, 78, op());
     assert_eq!(cluster.reply(other), Some(&Err(ClientError::Unfit(UnmetCondition::Found))));
-    // The coordinator still knows the request after its value was overwritten.
+    // The coordinator still recognizes the request after its value was overwritten.
     let read = cluster.get(1, Quorum::All);
     cluster.put(1, "milk bread", cluster.reply(read).unwrap().as_ref().unwrap().context());
     let again = cluster.ask(1, 77, op());
@@ -332,7 +331,7 @@ fn a_refusal_is_certain_because_silent_nodes_have_only_had_an_offer() {
     );
     cluster.cut.insert(1);
     let passed_on = cluster.ask(5, 78, remove());
-    // First n5 waits for n1, and then the read of n2 does.
+    // First n5 waits for n1, and then n2's read does.
     cluster.advance(2 * SHORT);
     assert_eq!(cluster.reply(passed_on), cluster.reply(refused), "n2 refuses");
     let mut cluster = TestCluster::new(5);

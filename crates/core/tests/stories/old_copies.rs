@@ -1,4 +1,4 @@
-//! Tests old copies of disks, and restores from backups, after all nodes were restarted.
+//! Stale disks and restores from backups, after all nodes were restarted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ fn nodes_that_started_over(cluster: &TestCluster) -> Vec<&str> {
 }
 
 #[test]
-fn an_old_copy_is_put_aside_after_a_power_cut_that_follows_a_reaping_at_once() {
+fn a_stale_copy_is_quarantined_after_a_power_cut_right_after_a_reaping() {
     for node in 1..=3 {
         let mut cluster = TestCluster::new(3);
         cluster.put(1, "milk", Context::EMPTY);
@@ -40,7 +40,7 @@ fn an_old_copy_is_put_aside_after_a_power_cut_that_follows_a_reaping_at_once() {
 }
 
 #[test]
-fn an_old_copy_that_starts_before_its_peers_spreads_nothing() {
+fn a_stale_copy_that_starts_before_its_peers_spreads_nothing() {
     let mut cluster = TestCluster::new(3);
     cluster.put(1, "milk", Context::EMPTY);
     let copy = cluster.copy_disk(1);
@@ -48,16 +48,16 @@ fn an_old_copy_that_starts_before_its_peers_spreads_nothing() {
     cluster.cut.insert(1);
     cluster.restart_all(vec![copy.restored()]);
     cluster.advance(LONG);
-    assert!(cluster.status(1).serves(), "no peer has told n1 that its disk is an old copy");
+    assert!(cluster.status(1).serves(), "no peer has told n1 that its disk is stale");
     cluster.cut.clear();
     let read = cluster.get(2, Quorum::All);
     cluster.advance(LONG);
-    assert!(cluster.reply(read).unwrap().as_ref().is_err(), "the old copy has no vote");
+    assert!(cluster.reply(read).unwrap().as_ref().is_err(), "the stale copy must not count towards the quorum");
     assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [0, 0, 0]);
 }
 
 #[test]
-fn a_write_that_only_an_old_copy_holds_outlives_it_and_brings_nothing_back() {
+fn a_write_that_only_a_stale_copy_holds_outlives_it_and_brings_nothing_back() {
     for restarts in 0..3 {
         let mut cluster = TestCluster::new(3);
         cluster.put(1, "milk", Context::EMPTY);
@@ -69,7 +69,7 @@ fn a_write_that_only_an_old_copy_holds_outlives_it_and_brings_nothing_back() {
         let put = cluster.put_with(1, "bread", WriteOptions { w: Quorum::One, ..WriteOptions::default() });
         assert!(cluster.reply(put).unwrap().is_ok());
         for _ in 0..restarts {
-            cluster.restart_beside_silent_peers(1);
+            cluster.restart_with_silent_peers(1);
             cluster.advance(LONG);
         }
         cluster.cut.clear();
@@ -93,9 +93,9 @@ fn backups_from_before_and_after_a_reaping_are_restored_together() {
     assert!((1..=3).all(|node| cluster.status(node).serves()));
 }
 
-/// The copies cannot tell whether `bread` was reaped, or has never reached the third home.
+/// The copies cannot determine whether `bread` was reaped or never reached the third home.
 #[test]
-fn several_old_copies_keep_what_only_they_have() {
+fn several_stale_copies_keep_what_only_they_have() {
     for (nodes, old) in [(3, &[1, 2][..]), (5, &[1, 2]), (5, &[1, 2, 4, 5])] {
         let mut cluster = TestCluster::new(nodes);
         cluster.put(1, "bread", Context::EMPTY);
@@ -116,7 +116,7 @@ fn several_old_copies_keep_what_only_they_have() {
     }
 }
 
-/// Earlier releases forget the stores of the other members when they restore a backup.
+/// Older releases forget the other members' stores when they restore a backup.
 #[test]
 fn an_empty_member_of_a_restored_cluster_fetches_its_data() {
     for are_stores_forgotten in [false, true] {
@@ -138,7 +138,7 @@ fn an_empty_member_of_a_restored_cluster_fetches_its_data() {
 }
 
 #[test]
-fn a_bucket_that_had_one_home_keeps_only_its_own_keys_of_an_old_copy() {
+fn a_bucket_that_had_one_home_keeps_only_its_own_keys_of_a_stale_copy() {
     let mut cluster = TestCluster::new(3);
     let single = key_in(b"default", b"single");
     let props = Props { n_val: Some(1), ..Props::default() };

@@ -1,4 +1,4 @@
-//! Tests copies of disks from when the cluster had fewer members and a lower N.
+//! Disk snapshots from when the cluster had fewer members and a lower N.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ use crate::lab::TestCluster;
 /// A tombstone without retention is reaped within this time.
 const REAPING: Duration = Duration::from_secs(50);
 
-/// A cluster grows to four nodes and N = 3. Then some founders return on copies from before that, and are cut off for a while.
+/// A cluster grows to four nodes and N = 3. Some founding members then come back on snapshots from before that, and are cut off for a while.
 #[derive(Clone, Copy, Debug)]
 struct Story {
     founders: u64,
     n: u8,
-    /// The founders that return. The last one takes the writes.
+    /// The founding members that come back. The last one receives the writes.
     returning: &'static [u64],
     leaving: Option<u64>,
     lists_all_members: bool,
@@ -116,7 +116,7 @@ impl Story {
         ask(&mut cluster, writer, "deleted on the copy", delete(&deleted_on_copy, w));
         cluster.advance(self.pause);
         for _ in 0..self.restarts {
-            cluster.restart_beside_silent_peers(writer);
+            cluster.restart_with_silent_peers(writer);
             cluster.advance(self.pause);
         }
         cluster.cut.clear();
@@ -151,7 +151,7 @@ fn a_lone_copy_that_is_younger_than_the_tombstones_is_merged() {
     Story { retention: Some(Duration::from_secs(86_400)), pause: REAPING, ..LONE }.check();
 }
 
-/// The delete is undone, because the copy has had no reason to keep its tombstone.
+/// The delete is undone, because the copy had no reason to keep its tombstone.
 #[test]
 fn a_lone_copy_does_not_pass_as_young_by_its_own_reapings() {
     let found = Story { pause: REAPING, restarts: 1, ..LONE }.play();
@@ -171,7 +171,7 @@ fn writes_on_a_copy_from_when_there_were_two_nodes_survive() {
 }
 
 #[test]
-fn writes_survive_that_an_old_copy_and_a_former_member_have_acknowledged_together() {
+fn writes_survive_that_a_stale_copy_and_a_former_member_have_acknowledged_together() {
     for returning in [&[1, 2], &[2, 1]] {
         Story { founders: 2, n: 2, returning, leaving: Some(2), ..LONE }.check();
     }

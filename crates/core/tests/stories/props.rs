@@ -154,7 +154,7 @@ fn after_a_partition_all_nodes_have_the_properties_of_one_side() {
     cluster.advance(LONG);
     for node in 1..=5 {
         let of_higher_node = Props { r: Some(Quorum::One), ..Props::default() };
-        assert_eq!(cluster.props(node), of_higher_node, "n{node}: the higher name wins, whole");
+        assert_eq!(cluster.props(node), of_higher_node, "n{node}: the higher node's properties win in full");
     }
     cluster.administer(2, AdminOp::ResetProps { bucket: Bucket::of(&key()) });
     cluster.advance(LONG);
@@ -172,10 +172,10 @@ fn setting_properties_succeeds_once_they_are_on_the_disk() {
     set(&mut cluster, 2, props.clone());
     set(&mut cluster, 2, props.clone());
     let accepted = cluster.log.iter().filter(|line| *line == "n2 has nothing staged").count();
-    assert_eq!(accepted, 2, "what is set already is on the disk already: {:?}", cluster.log);
-    cluster.restart_beside_silent_peers(2);
+    assert_eq!(accepted, 2, "unchanged properties are already on disk: {:?}", cluster.log);
+    cluster.restart_with_silent_peers(2);
     assert_eq!(cluster.props(2), props);
     set(&mut cluster, 2, Props { n_val: Some(4), ..Props::default() });
-    let refused = "n2 refuses: n_val = 4: allowed are 1..=3 (the cluster's n, or its type's n_val)";
+    let refused = "n2 refuses: n_val = 4: must be in 1..=3 (the cluster's n, or its type's n_val)";
     assert_eq!(cluster.log.last().map(String::as_str), Some(refused));
 }

@@ -1,4 +1,4 @@
-//! Tests changes of the properties of a bucket that has data.
+//! Changing the properties of a bucket that already has data.
 
 use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::listing::{Listing, Query, Span};
@@ -8,7 +8,7 @@ use cartwheel_core::{AdminOp, Quorum};
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
 
-/// Sets the properties on each of these nodes, so that all of them know it at once.
+/// Sets the properties on each of these nodes, so that they take effect immediately.
 fn set(cluster: &mut TestCluster, nodes: &[u64], props: &Props) {
     for node in nodes {
         cluster.administer(*node, AdminOp::SetProps { bucket: Bucket::of(&key()), props: props.clone() });
@@ -36,7 +36,7 @@ fn is_listed(cluster: &mut TestCluster, node: u64) -> bool {
     has_key
 }
 
-/// A put and a later delete have both read the same version.
+/// Issues a put and then a delete, both with the context of the same version.
 fn race_put_and_delete(cluster: &mut TestCluster) {
     cluster.put(1, "milk", Context::EMPTY);
     let (_, context) = read(cluster, 1);
@@ -85,7 +85,7 @@ fn a_sibling_behind_a_tombstone_is_not_listed_and_goes_with_the_next_get() {
     assert!(!read(&mut cluster, 3).0 && !is_listed(&mut cluster, 3));
 }
 
-/// The first home has missed the last write, and is the only home afterwards.
+/// The first home misses the last write, and then becomes the only home.
 #[test]
 fn a_get_finds_what_was_written_before_the_bucket_got_fewer_homes() {
     let mut cluster = TestCluster::new(3);

@@ -1,4 +1,4 @@
-//! Tests that puts succeed while homes, coordinators or disks fail.
+//! Puts must succeed while homes, coordinators or disks fail.
 
 use cartwheel_core::internal::Event;
 use cartwheel_core::version::{Context, Value};
@@ -8,7 +8,7 @@ use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
 
 #[test]
-fn writes_go_on_with_two_of_three_homes_down() {
+fn writes_continue_with_two_of_three_homes_down() {
     let mut cluster = TestCluster::new(5);
     cluster.cut.extend([2, 3]);
     let put = cluster.put(1, "milk", Context::EMPTY);
@@ -82,7 +82,7 @@ fn another_home_coordinates_if_the_disk_of_the_first_one_fails() {
 }
 
 #[test]
-fn a_put_fails_at_once_if_all_disks_fail() {
+fn a_put_fails_immediately_if_all_disks_fail() {
     let mut cluster = TestCluster::new(5);
     cluster.broken.extend([1, 2, 3, 4, 5]);
     let put = cluster.put(1, "milk", Context::EMPTY);
@@ -175,12 +175,11 @@ fn no_other_node_gets_a_put_that_the_hung_disk_may_still_apply() {
     assert!((2..=5).all(|node| cluster.records(node) == 0));
     for node in [1, 5] {
         let put = cluster.put(node, "bread", Context::EMPTY);
-        assert!(cluster.reply(put).unwrap().is_ok(), "the node knows by now that its disk hangs");
+        assert!(cluster.reply(put).unwrap().is_ok(), "the node has detected that its disk hangs");
     }
 }
 
-/// Each value would wait in the memory of the first node. So other nodes coordinate the puts from the start, and the node
-/// refuses them if there is no other node.
+/// Each value would wait in the first node's memory, so other nodes coordinate the puts from the start. If there is no other node, the puts are rejected.
 #[test]
 fn a_node_takes_no_more_puts_while_too_many_values_wait_for_its_disk() {
     let mut cluster = TestCluster::new(5);
@@ -189,7 +188,7 @@ fn a_node_takes_no_more_puts_while_too_many_values_wait_for_its_disk() {
     let waiting = cluster.put_key(1, key(), large);
     for node in [1, 5] {
         let put = cluster.put(node, "milk", Context::EMPTY);
-        assert!(cluster.reply(put).expect("the put needs no disk that hangs").is_ok());
+        assert!(cluster.reply(put).expect("the put avoids the hung disk").is_ok());
     }
     assert_eq!(cluster.reply(waiting), None);
     cluster.cut.extend(2..=5);

@@ -1,4 +1,4 @@
-//! Tests that a request that is repeated under its id is executed only once.
+//! A request that is retried under the same ID must be executed only once.
 
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::CallId;
@@ -11,7 +11,7 @@ use crate::LONG;
 use crate::lab::{self, TestCluster};
 
 #[test]
-fn a_repeated_request_creates_no_sibling_at_any_coordinator() {
+fn a_retried_request_creates_no_sibling_at_any_coordinator() {
     let mut cluster = TestCluster::new(5);
     let first = cluster.put_as(1, 77, "milk", Context::EMPTY);
     let again = cluster.put_as(1, 77, "milk", Context::EMPTY);
@@ -25,7 +25,7 @@ fn a_repeated_request_creates_no_sibling_at_any_coordinator() {
 }
 
 #[test]
-fn a_repeated_request_does_not_undo_a_later_write_at_another_home() {
+fn a_retried_request_does_not_undo_a_later_write_at_another_home() {
     let mut cluster = TestCluster::new(5);
     let first = cluster.put_as(1, 77, "milk", Context::EMPTY);
     cluster.put_as(1, 78, "bread", cluster.reply(first).unwrap().as_ref().unwrap().context());
@@ -46,7 +46,7 @@ fn with_w(w: Quorum) -> WriteOptions {
 }
 
 #[test]
-fn a_repetition_does_not_inherit_the_success_of_a_weaker_quorum() {
+fn a_retry_does_not_inherit_the_success_of_a_weaker_quorum() {
     let two_homes = WriteOptions { pw: Some(Quorum::Count(2)), ..WriteOptions::default() };
     let no_fallbacks = WriteOptions { sloppy: false, ..WriteOptions::default() };
     for stricter in [with_w(Quorum::All), two_homes, no_fallbacks] {
@@ -68,7 +68,7 @@ fn a_repetition_does_not_inherit_the_success_of_a_weaker_quorum() {
 }
 
 #[test]
-fn a_repetition_of_a_running_put_waits_for_its_own_quorum() {
+fn a_retry_of_a_running_put_waits_for_its_own_quorum() {
     let mut cluster = TestCluster::new(3);
     cluster.unsynced = [(1, vec![]), (2, vec![]), (3, vec![])].into();
     let calls = [Quorum::One, Quorum::Majority, Quorum::All].map(|w| put_milk(&mut cluster, 1, with_w(w)));
@@ -80,7 +80,7 @@ fn a_repetition_of_a_running_put_waits_for_its_own_quorum() {
 }
 
 #[test]
-fn a_repetition_asks_again_while_the_failed_put_still_stores_its_hints() {
+fn a_retry_asks_again_while_the_failed_put_still_stores_its_hints() {
     let mut cluster = TestCluster::new(3);
     cluster.cut.extend([2, 3]);
     cluster.unsynced = [(1, vec![])].into();
@@ -95,7 +95,7 @@ fn a_repetition_asks_again_while_the_failed_put_still_stores_its_hints() {
 }
 
 #[test]
-fn a_repetition_does_not_wait_for_a_stronger_quorum() {
+fn a_retry_does_not_wait_for_a_stronger_quorum() {
     for stricter in [with_w(Quorum::All), WriteOptions { sloppy: false, ..WriteOptions::default() }] {
         let mut cluster = TestCluster::new(5);
         cluster.cut.extend([2, 3, 5]);
@@ -110,7 +110,7 @@ fn a_repetition_does_not_wait_for_a_stronger_quorum() {
 }
 
 #[test]
-fn a_repetition_keeps_its_quorum_when_another_node_takes_the_put_over() {
+fn a_retry_keeps_its_quorum_when_another_node_takes_the_put_over() {
     let mut cluster = TestCluster::new(3);
     cluster.hung.insert(1);
     let [first, again] = [Quorum::Majority, Quorum::All].map(|w| put_milk(&mut cluster, 1, with_w(w)));
@@ -125,7 +125,7 @@ fn a_lost_failure_is_not_replaced_by_the_success_of_a_weaker_quorum() {
     cluster.broken.extend([3, 4, 5]);
     cluster.is_delayed = |_, _, message| matches!(message, Message::Forward(ForwardMessage::Reply { .. }));
     let forwarded = put_milk(&mut cluster, 5, with_w(Quorum::All));
-    assert_eq!(cluster.delayed.len(), 1, "the coordinator has given up");
+    assert_eq!(cluster.delayed.len(), 1, "the coordinator has failed the put");
     cluster.is_delayed = |_, _, _| false;
     let again = put_milk(&mut cluster, 1, with_w(Quorum::Majority));
     assert_eq!(cluster.values(again), ["milk"]);
@@ -166,7 +166,7 @@ fn the_same_request_id_with_another_key_is_another_request() {
 }
 
 #[test]
-fn a_repeated_update_of_a_data_type_is_applied_once() {
+fn a_retried_update_of_a_data_type_is_applied_once() {
     let mut cluster = TestCluster::new(3);
     let add = || ClientOp::Update { op: Op::Counter(5), context: None, options: WriteOptions::default() };
     let first = cluster.ask(1, 77, add());
@@ -178,8 +178,7 @@ fn a_repeated_update_of_a_data_type_is_applied_once() {
     assert_eq!(cluster.count_events(|event| matches!(event, Event::RequestRepeated { .. })), 1);
 }
 
-/// The simulator has found this bug: the coordinator forgot the put that had timed out, and its retry brought the
-/// overwritten value back as a sibling.
+/// If the coordinator forgot a put that timed out, a retry would bring the overwritten value back as a sibling.
 #[test]
 fn retrying_a_put_that_timed_out_does_not_undo_a_later_write() {
     let mut cluster = TestCluster::new(3);
@@ -193,7 +192,7 @@ fn retrying_a_put_that_timed_out_does_not_undo_a_later_write() {
     cluster.put(1, "milk bread", cluster.reply(read).unwrap().as_ref().unwrap().context());
     let retry = cluster.put_as(1, 77, "milk", Context::EMPTY);
     let answer = cluster.reply(retry).unwrap().as_ref().unwrap();
-    assert_eq!(answer.by.len(), 2, "the write is in the past of the version that replaced it");
+    assert_eq!(answer.by.len(), 2, "the write is in the causal history of the version that replaced it");
     let read = cluster.get(2, Quorum::All);
     assert_eq!(cluster.values(read), ["milk bread"]);
 }

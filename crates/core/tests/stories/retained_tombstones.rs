@@ -1,4 +1,4 @@
-//! Tests tombstones that outlast old copies of disks.
+//! Tombstones that are retained to outlast stale disks.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::LONG;
 use crate::lab::{DiskCopy, TestCluster, key};
 
 const RETENTION: Duration = Duration::from_secs(200);
-/// The time in which the members find a tombstone, and agree on it three times.
+/// Enough time for the members to find a tombstone and agree on it three times.
 const AGREEMENT: Duration = Duration::from_secs(45);
 
 fn cluster_with_milk() -> TestCluster {
@@ -44,7 +44,7 @@ fn starts_over(cluster: &TestCluster) -> usize {
 }
 
 #[test]
-fn a_tombstone_waits_without_rounds_and_across_restarts_and_then_goes() {
+fn a_tombstone_waits_without_rounds_and_across_restarts_and_is_then_reaped() {
     let mut cluster = cluster_with_milk();
     delete_and_stamp(&mut cluster);
     let fence = cluster.status(1).cluster().fence;
@@ -113,7 +113,7 @@ fn young_copies_are_merged_and_bring_nothing_back() {
 }
 
 #[test]
-fn a_merged_copy_voids_the_stamps_of_other_nodes() {
+fn a_merged_copy_voids_the_retention_timestamps_of_other_nodes() {
     let mut cluster = cluster_with_milk();
     let last_home = cluster.status(1).cluster().ring.preference_list(key().token(), 3).homes()[2];
     let copy = cluster.copy_disk(last_home.0);
@@ -124,7 +124,7 @@ fn a_merged_copy_voids_the_stamps_of_other_nodes() {
 }
 
 #[test]
-fn after_a_reaping_only_a_copy_from_before_the_stamp_is_put_aside() {
+fn after_a_reaping_only_a_copy_from_before_the_retention_timestamp_is_quarantined() {
     for is_from_before in [true, false] {
         let mut cluster = cluster_with_milk();
         let before = cluster.copy_disk(2);

@@ -1,4 +1,4 @@
-//! Runs small stories under every schedule with a few deviations (`docs/design/schedules.md`).
+//! Exhaustive search of all schedules of small stories, up to a few deviations (`docs/design/schedules.md`).
 
 mod client;
 mod deviation;
@@ -29,7 +29,7 @@ const LATE_DELETE: Story =
 const FORWARD: Story = Story::new("forward", 4, &[Then(4, Put("milk")), Then(2, Delete)]);
 const REAPING: Story =
     Story::new("reaping", 4, &[Then(1, Put("milk")), Given(2, Delete), Wait(Duration::from_secs(35))]);
-/// n2 sends its write to n3 last, and that is where the client goes next.
+/// n2 sends its write to n3 last, and n3 is where the client retries.
 const RETRY: Story = Story::new("retry", 3, &[Then(2, Put("milk")), Meanwhile(1, Delete)]);
 const COUNTER: Story =
     Story::new("counter", 3, &[Then(1, Increment("1")), Meanwhile(2, Increment("10"))]).of(Datatype::Counter);
@@ -50,7 +50,7 @@ const EXPIRY: Story = Story::new(
     ],
 );
 
-/// Asserts that no schedule breaks a guarantee, and that one fault needs no exemption but `known`.
+/// Asserts that no schedule violates a guarantee, and that a single fault needs no exemption other than `known`.
 #[expect(clippy::print_stdout, reason = "the docs take their counts from this output")]
 fn check(story: Story, known: Option<Exemption>) {
     let max: usize = std::env::var("CARTWHEEL_DEVIATIONS").map_or(2, |text| text.parse().unwrap());
@@ -89,7 +89,7 @@ fn a_deleted_value_stays_deleted() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn a_repeated_delete_spares_a_later_put() {
+fn a_retried_delete_spares_a_later_put() {
     check(LATE_DELETE, None);
 }
 
@@ -119,13 +119,13 @@ fn an_increment_counts_once() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn only_a_repeated_increment_outlives_a_delete() {
+fn only_a_retried_increment_outlives_a_delete() {
     check(DELETED_COUNTER, Some(Exemption::RepeatedChange));
 }
 
 #[test]
 #[ignore = "second tier: slow"]
-fn only_a_repeated_add_outlives_a_remove() {
+fn only_a_retried_add_outlives_a_remove() {
     check(SET, Some(Exemption::RepeatedChange));
 }
 
@@ -155,7 +155,7 @@ fn the_docs_show_the_cases_that_one_fault_causes() {
     }
 }
 
-/// Returns the verdict of the shortest schedule that fails, and the number of its faults.
+/// Returns the verdict and the fault count of the shortest failing schedule.
 fn first_failure(story: Story) -> Option<(Verdict, usize)> {
     search(story, Placement::MainSteps, 2).findings.into_keys().next()
 }

@@ -1,4 +1,4 @@
-//! Runs golden scripts. These are text files with commands for a small cluster, and the expected output.
+//! The runner for golden scripts: text files with commands for a small cluster, and their expected output.
 //!
 //! A script consists of blocks: some commands, a line `----`, and everything that happened because of them. Lines that
 //! start with `#` are comments. `UPDATE_SCRIPTS=1 cargo test` writes the current output to the files, so that changes
@@ -15,10 +15,10 @@
 //! wipe n2                     deletes all records on the disk of n2
 //! pass 300ms                  lets time pass
 //! disks                       prints the contents of all disks
-//! newcomer n6                 starts a node that is not a founder, and announces itself
+//! newcomer n6                 starts a joining node, which announces itself
 //! stage n1 n6 join            an operator at n1 stages a change of n6: join, leave, remove, replace-dead=n7
 //! commit n1                   an operator at n1 commits the staged changes
-//! cluster n1                  prints the state of the cluster as n1 knows it
+//! cluster n1                  prints the state of the cluster as n1 sees it
 //! ```
 
 use std::fmt::Write;
@@ -40,7 +40,7 @@ pub fn check(path: &Path) {
     } else {
         assert!(
             text == output,
-            "{} tells another story now (UPDATE_SCRIPTS=1 writes it):\n{output}",
+            "{} has different output (UPDATE_SCRIPTS=1 updates it):\n{output}",
             path.display()
         );
     }
@@ -78,7 +78,7 @@ impl ScriptRunner {
         }
         let cluster = self.cluster.as_mut().expect("a script begins with `nodes`");
         let node =
-            |at: usize| words[at].strip_prefix('n').and_then(|n| n.parse().ok()).expect("a node, as n1");
+            |index: usize| words[index].strip_prefix('n').and_then(|n| n.parse().ok()).expect("a node, like n1");
         let mut state = String::new();
         match words[..] {
             ["put", _, value] => self.calls.push(cluster.put(node(1), leak(value), Context::EMPTY)),
@@ -108,7 +108,7 @@ impl ScriptRunner {
             }
             ["wipe", _] => cluster.wipe(node(1)),
             ["pass", time] => {
-                let ms = time.strip_suffix("ms").and_then(|ms| ms.parse().ok()).expect("a time, as 300ms");
+                let ms = time.strip_suffix("ms").and_then(|ms| ms.parse().ok()).expect("a time, like 300ms");
                 cluster.advance(Duration::from_millis(ms));
             }
             ["newcomer", _] => cluster.start_new_node(node(1)),
@@ -133,7 +133,7 @@ fn change(change: &str) -> Change {
         None if change == "leave" => Change::Leave,
         None if change == "remove" => Change::Remove,
         Some(("replace-dead", with)) => Change::Replace {
-            with: NodeId(with.trim_start_matches('n').parse().expect("a node, as n6")),
+            with: NodeId(with.trim_start_matches('n').parse().expect("a node, like n6")),
             departure: Departure::Dead,
         },
         _ => panic!("no such change: {change}"),
@@ -142,7 +142,7 @@ fn change(change: &str) -> Change {
 
 fn context(cluster: &TestCluster, calls: &[cartwheel_core::id::CallId], call: &str) -> Context {
     let number: usize = call.parse().expect("the number of a call");
-    cluster.reply(calls[number - 1]).expect("it was answered").as_ref().expect("it succeeded").context()
+    cluster.reply(calls[number - 1]).expect("a response").as_ref().expect("success").context()
 }
 
 fn leak(value: &str) -> &'static str {

@@ -1,4 +1,4 @@
-//! Tests the size limits for the siblings of a key, and for data types.
+//! The size limits for a key's siblings and for data types.
 
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
 use cartwheel_core::internal::Event;
@@ -43,7 +43,7 @@ fn a_put_without_context_is_refused_beyond_the_limit_and_one_with_context_is_acc
     let read = cluster.get(2, Quorum::All);
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
     let merged = cluster.put(5, "milk eggs rice salt, and more than there may be", context);
-    assert!(cluster.reply(merged).unwrap().is_ok(), "one version is no sibling, however large");
+    assert!(cluster.reply(merged).unwrap().is_ok(), "a single version is accepted, however large");
     cluster.advance(LONG);
     (1..=3).for_each(|home| assert_eq!(cluster.disk(home).0.len(), 1, "n{home}"));
 }
@@ -78,7 +78,7 @@ fn a_set_stops_growing_at_its_limit_but_merges_beyond_it_and_can_shrink() {
     cluster.advance(LONG);
     let change = |cluster: &mut TestCluster, node, add: &'static str, remove: &[&'static str]| {
         let op =
-            Op::Set(SetOp { adds: vec![add.into()], removes: remove.iter().map(|&it| it.into()).collect() });
+            Op::Set(SetOp { adds: vec![add.into()], removes: remove.iter().map(|&name| name.into()).collect() });
         let call = cluster.ask_key(
             node,
             key(),

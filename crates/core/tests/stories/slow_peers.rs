@@ -1,4 +1,4 @@
-//! Tests that a node waits for peers that are slow, and not for those that it cannot reach.
+//! A node must wait for slow peers, but not for unreachable ones.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::LONG;
 use crate::lab::TestCluster;
 
 #[test]
-fn a_node_that_reaches_no_quorum_refuses_a_put_at_once_and_stores_nothing() {
+fn a_node_that_reaches_no_quorum_refuses_a_put_immediately_and_stores_nothing() {
     let mut cluster = TestCluster::new(3);
     cluster.cut.insert(1);
     cluster.put(1, "milk", Context::EMPTY);
@@ -38,7 +38,7 @@ fn a_node_that_reaches_no_quorum_refuses_a_put_at_once_and_stores_nothing() {
 }
 
 #[test]
-fn a_node_that_hears_its_peers_but_cannot_connect_to_them_refuses_a_put_at_once() {
+fn a_node_that_hears_its_peers_but_cannot_connect_to_them_refuses_a_put_immediately() {
     let mut cluster = TestCluster::new(3);
     let report = |cluster: &mut TestCluster, is_connected| {
         for peer in [2, 3] {
@@ -55,7 +55,7 @@ fn a_node_that_hears_its_peers_but_cannot_connect_to_them_refuses_a_put_at_once(
     assert_eq!(cluster.values(put), ["eggs"]);
 }
 
-/// Begins a put, and reports for half a minute that its writes are on their way.
+/// Starts a put, and reports for half a minute that its writes are in transit.
 fn put_slowly(cluster: &mut TestCluster) -> CallId {
     cluster.is_delayed = |_, _, message| matches!(message, Message::Replica(ReplicaMessage::Write { .. }));
     let put = cluster.put(1, "milk", Context::EMPTY);

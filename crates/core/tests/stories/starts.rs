@@ -1,4 +1,4 @@
-//! Tests nodes that start with a new, old or damaged disk.
+//! Nodes that start on a new, stale or damaged disk.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Event;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::LONG;
 use crate::lab::TestCluster;
 
-/// Two nodes with new disks wait for the cluster's state at the same time. They must not answer each other forever.
+/// Two nodes with new disks wait for the cluster state at the same time.
 #[test]
 fn two_nodes_with_new_disks_do_not_answer_each_other_forever() {
     let mut cluster = TestCluster::new(5);
@@ -26,10 +26,9 @@ fn two_nodes_with_new_disks_do_not_answer_each_other_forever() {
     assert_eq!((cluster.disk(1).0, cluster.disk(2).0), (vec!["milk".into()], vec!["milk".into()]));
 }
 
-/// A founder with an empty disk assumes the ring with which its own release would found the cluster. It must not take its
-/// own cluster for another one, even if it has first found others that have lost their disks, too.
+/// A founding member with an empty disk assumes the ring with which its own release would bootstrap the cluster. It must not mistake its own cluster for a foreign one, even if it first meets other nodes that have lost their disks too.
 #[test]
-fn founders_that_lost_their_disks_find_a_cluster_that_an_earlier_release_founded() {
+fn founders_that_lost_their_disks_find_a_cluster_that_an_earlier_release_bootstrapped() {
     let mut cluster = TestCluster::of_earlier_release(3);
     cluster.put(1, "milk", Context::EMPTY);
     let ring = cluster.status(3).cluster().ring.clone();
@@ -50,7 +49,7 @@ fn founders_that_lost_their_disks_find_a_cluster_that_an_earlier_release_founded
     }
 }
 
-/// The earlier release cannot read the cluster's state, so it waits, and saves the first ring that it would create.
+/// The older release cannot read the cluster state, so it waits, and saves the first ring that it would create.
 #[test]
 fn a_node_that_ran_an_earlier_release_on_an_empty_disk_returns_to_its_cluster() {
     let mut cluster = TestCluster::new(5);
@@ -63,7 +62,7 @@ fn a_node_that_ran_an_earlier_release_on_an_empty_disk_returns_to_its_cluster() 
 }
 
 #[test]
-fn founders_that_waited_with_an_earlier_release_found_the_cluster_after_their_upgrade() {
+fn founders_that_waited_with_an_earlier_release_bootstrap_the_cluster_after_their_upgrade() {
     let mut cluster = TestCluster::new(3);
     let ring = cluster.status(3).cluster().ring.clone();
     cluster.cut.extend(1..=3);
@@ -79,9 +78,9 @@ fn founders_that_waited_with_an_earlier_release_found_the_cluster_after_their_up
     }
 }
 
-/// A configuration template may list all nodes, although some of them are only to join the running cluster.
+/// A configuration template may list all nodes, although some of them are meant to join the running cluster.
 #[test]
-fn new_nodes_that_list_themselves_as_members_do_not_found_another_cluster() {
+fn new_nodes_that_list_themselves_as_members_do_not_bootstrap_another_cluster() {
     for last in [4, 7] {
         let mut cluster = TestCluster::new(3);
         cluster.start_as_founders(4..=last);
@@ -105,9 +104,7 @@ fn a_node_with_a_new_disk_and_a_new_address_publishes_the_new_address() {
     assert!(contact.address.starts_with("new"), "{contact:?}");
 }
 
-/// Another home is unreachable, so the node cannot recover all its data. A restart in the meantime must not make the
-/// node count as a complete home, because its "not found" would then be a vote. The test repeats this for a second
-/// loss.
+/// Another home is unreachable, so the node cannot recover all its data. A restart in the meantime must not make it count as caught up, because its "not found" would then count towards quorums. The test repeats this for a second loss.
 #[test]
 fn a_lost_disk_is_remembered_over_a_restart_until_all_data_is_recovered() {
     let mut cluster = TestCluster::new(3);
@@ -127,9 +124,7 @@ fn a_lost_disk_is_remembered_over_a_restart_until_all_data_is_recovered() {
     }
 }
 
-/// n3 fetches the data of its lost disk, and n2, the only node that still has it, restarts in the meantime. Until n2 takes
-/// part again, it answers no reads. n3 must ask it again, and not continue without the data: it would then count as a
-/// complete home, and the next node could give up its data.
+/// n3 is fetching the data of its lost disk when n2, the only node that still has it, restarts. n2 answers no reads until it is serving again. n3 must retry rather than continue without the data, or it would count as caught up, and the next node could discard its own data.
 #[test]
 fn a_home_that_fetches_lost_data_asks_a_restarted_node_again() {
     let mut cluster = TestCluster::new(3);
@@ -160,7 +155,7 @@ fn a_home_that_fetches_lost_data_asks_a_restarted_node_again() {
 
 /// The remaining data may contain keys that were deleted since.
 #[test]
-fn the_data_of_a_damaged_store_is_put_aside_once_the_others_can_do_without_it() {
+fn the_data_of_a_damaged_store_is_quarantined_once_the_others_can_do_without_it() {
     let mut cluster = TestCluster::new(3);
     cluster.put(1, "milk", Context::EMPTY);
     cluster.cut.insert(3);
@@ -168,7 +163,7 @@ fn the_data_of_a_damaged_store_is_put_aside_once_the_others_can_do_without_it() 
     cluster.advance(LONG);
     assert_eq!(cluster.disk(1).0, ["milk"], "n3 may have lost data, too");
     let refused = cluster.get(1, Quorum::Default);
-    assert!(cluster.reply(refused).is_some_and(Result::is_err), "the node does not take part in the cluster");
+    assert!(cluster.reply(refused).is_some_and(Result::is_err), "the node is not serving");
     cluster.cut.clear();
     cluster.advance(LONG);
     assert!(

@@ -1,4 +1,4 @@
-//! Tests bucket types, and the metadata that drivers store in the cluster's state.
+//! Bucket types, and the metadata that drivers store in the cluster state.
 
 use cartwheel_core::bucket::{Datatype, Props};
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
@@ -33,12 +33,12 @@ fn requests_for_a_bucket_type_are_refused_until_it_is_active() {
     create(&mut cluster, 4);
     cluster.advance(LONG);
     let inactive = get(&mut cluster, 1);
-    assert_eq!(cluster.reply(inactive), refused, "created only");
+    assert_eq!(cluster.reply(inactive), refused, "created but not activated");
     activate(&mut cluster, 2);
     cluster.advance(LONG);
     for node in 1..=5 {
         let found = get(&mut cluster, node);
-        assert!(cluster.reply(found).unwrap().is_ok(), "n{node} has heard");
+        assert!(cluster.reply(found).unwrap().is_ok(), "n{node} has learned of the type");
     }
     cluster.restart(3);
     cluster.advance(LONG);
@@ -77,10 +77,10 @@ fn replace_value(cluster: &mut TestCluster, key: &Key, value: Value) {
     assert!(cluster.reply(done).unwrap().is_ok());
 }
 
-/// The home then writes as a new actor.
+/// Restarts the first home, so that it writes as a new actor.
 fn restart_home(cluster: &mut TestCluster) {
     cluster.advance(SHORT);
-    cluster.restart_beside_silent_peers(1);
+    cluster.restart_with_silent_peers(1);
 }
 
 fn cluster_with_type(datatype: Datatype) -> TestCluster {
@@ -116,7 +116,7 @@ fn a_deleted_set_does_not_return_after_changes_by_many_actors() {
     }
 }
 
-/// The elements of a gset have no dots. So only the pasts of later versions show that an old version was deleted.
+/// The elements of a gset have no dots, so only the causal histories of later versions show that an old version was deleted.
 #[test]
 fn the_elements_of_a_deleted_gset_do_not_return_after_changes_by_many_actors() {
     let mut cluster = cluster_with_type(Datatype::Gset);
@@ -154,7 +154,7 @@ fn a_deleted_value_does_not_return_after_writes_by_many_actors() {
     assert_eq!(cluster.values(read), ["deleted"]);
 }
 
-/// A home that was down has missed an element. A remove without a context must find the element nevertheless.
+/// A home that was down has missed an element. A remove without a context must still find it.
 #[test]
 fn an_element_can_be_removed_at_a_home_that_has_missed_it() {
     let mut cluster = cluster_with_type(Datatype::Set);
@@ -199,7 +199,7 @@ fn a_driver_is_told_when_the_metadata_has_changed() {
     assert_eq!(cluster.status(1).cluster().metadata_of(b"user"), None);
 }
 
-/// The driver has admitted these clients according to the users that it knew. With a new disk, it knows no users.
+/// The driver admitted these clients according to the users that it knew of. With a new disk, it knows of none.
 #[test]
 fn requests_during_a_start_are_refused_if_the_users_have_changed() {
     let mut cluster = TestCluster::new(5);

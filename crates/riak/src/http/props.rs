@@ -171,7 +171,7 @@ mod tests {
             refusal("\"datatype\":\"tree\"").to_string().starts_with("{\"datatype\":[116,114,101,101,32,")
         );
         let unknown: Vec<String> = (0..65).map(|number| format!("\"x{number}\":1")).collect();
-        assert!(refusal(&unknown.join(",")).to_string().contains("allowed are 64"));
+        assert!(refusal(&unknown.join(",")).to_string().contains("the limit is 64"));
         assert_eq!(about("b").props(b"[]"), Err(Refusal::PropsForm));
     }
 

@@ -6,8 +6,7 @@ use crate::replica::test_node::TestNode;
 use crate::time::WallTime;
 use crate::version::{Actor, Dot, Expiry, Value, Version, VersionVector};
 
-/// Plays the disk and the peer until this node lists the keys of some leaves. This node has no keys, and the trees differ
-/// in 256 leaves.
+/// Stands in for the disk and the peer until the node lists the keys of some leaves. The node has no keys, and the trees differ in 256 leaves.
 fn next_list(node: &mut TestNode, exchanges: &mut Exchanges) -> Vec<Leaf> {
     loop {
         let (op, peer) = running(exchanges);
@@ -25,7 +24,7 @@ fn next_list(node: &mut TestNode, exchanges: &mut Exchanges) -> Vec<Leaf> {
                     node.run(|cx| exchanges.on_local_read(cx, op, key, Ok(Siblings::default())));
                 }
                 StorageOp::LeafKeys { leaves, .. } => return leaves,
-                other => panic!("no part of an exchange: {other:?}"),
+                other => panic!("not part of an exchange: {other:?}"),
             }
         }
         for (_, message) in node.take_sent() {
@@ -51,7 +50,7 @@ fn take_question(node: &mut TestNode) -> OpId {
                 ),
             ),
         ] => *op,
-        other => panic!("not one question: {other:?}"),
+        other => panic!("expected exactly one request: {other:?}"),
     }
 }
 
@@ -65,8 +64,7 @@ fn answer_list(node: &mut TestNode, exchanges: &mut Exchanges, leaves: Vec<Leaf>
     node.run(|cx| exchanges.on_keys_differ(cx, peer, question, keys));
 }
 
-/// The peer has 400 keys in each leaf. If this node asked for 256 leaves at once, the peer's store would refuse to list so
-/// many keys, and this node would ask the same question for ever.
+/// The peer has 400 keys per leaf. If the node asked for 256 leaves at once, the peer's store would refuse to list that many keys, and the node would retry the same request forever.
 #[test]
 fn an_empty_home_lists_few_leaves_until_it_knows_how_many_keys_the_peer_has() {
     let mut node = TestNode::with(|config| config.background_latency_target = None);
@@ -116,7 +114,7 @@ fn siblings(value_bytes: usize) -> Siblings {
     }])
 }
 
-/// If a node requested 64 large values at once, its peer's queue would drop messages of clients.
+/// Requesting 64 large values at once would overflow the peer's queue and drop client messages.
 #[test]
 fn large_values_are_repaired_a_few_at_a_time() {
     for (value_bytes, keys_together) in [(100, 64), (1 << 20, 4), (50 << 20, 1)] {
@@ -132,7 +130,7 @@ fn large_values_are_repaired_a_few_at_a_time() {
             sizes.push(reads.len());
             let (exchange, _) = running(&exchanges);
             for storage_op in node.take_storage_ops() {
-                let StorageOp::Read { key } = storage_op else { panic!("no repair: {storage_op:?}") };
+                let StorageOp::Read { key } = storage_op else { panic!("not a repair: {storage_op:?}") };
                 node.run(|cx| exchanges.on_local_read(cx, exchange, key, Ok(Siblings::default())));
             }
             for op in reads {
@@ -146,9 +144,9 @@ fn large_values_are_repaired_a_few_at_a_time() {
     }
 }
 
-/// With a fixed time, a record that takes longer would be requested for ever.
+/// With a fixed timeout, a record that takes longer to transfer would be requested forever.
 #[test]
-fn a_repair_that_gets_nowhere_has_twice_the_time_at_the_next_attempt() {
+fn a_repair_without_progress_doubles_the_next_timeout() {
     let mut node = TestNode::with(|config| config.background_latency_target = None);
     let mut exchanges = Exchanges::default();
     node.run(|cx| exchanges.on_ring_changed(cx));

@@ -56,7 +56,7 @@ fn two_sides(steps: &[(bool, u8, Option<Props>)]) -> [Cluster; 2] {
         let by = NodeId(1 + u64::from(*side));
         let side = &mut sides[usize::from(*side)];
         match props {
-            // Invalid properties are refused, and change nothing.
+            // Invalid properties are rejected and change nothing.
             Some(props) => drop(side.set_props(by, bucket(*name), props.clone())),
             None => side.reset_props(by, &bucket(*name)),
         }
@@ -71,7 +71,7 @@ fn merged(a: &Cluster, b: &Cluster) -> Cluster {
 }
 
 cartwheel_laws::laws! {
-    fn merging_keeps_the_whole_properties_of_one_side(
+    fn merging_keeps_the_complete_properties_of_one_side(
         steps: Vec<(bool, u8, Option<Props>)>
     ) -> bool {
         let [a, b] = two_sides(&steps);
@@ -152,7 +152,7 @@ fn the_number_of_buckets_with_properties_is_limited() {
 }
 
 #[test]
-fn a_reset_frees_the_place_of_a_bucket_but_its_name_is_remembered() {
+fn a_reset_frees_the_slot_of_a_bucket_but_its_name_is_remembered() {
     let mut cluster = cluster();
     let name =
         |number: usize| Bucket { bucket_type: b"default".to_vec(), name: number.to_le_bytes().to_vec() };

@@ -18,7 +18,7 @@ enum Step {
     Activate,
     Update(Props),
     SetBucketProps(Props),
-    /// `None`: the step removes the entry.
+    /// `None` removes the entry.
     SetMetadata(Option<u8>),
 }
 
@@ -50,7 +50,7 @@ fn bucket(of_type: &[u8]) -> Bucket {
     Bucket { bucket_type: of_type.to_vec(), name: b"b".to_vec() }
 }
 
-/// A step that is refused must change nothing.
+/// Runs a step, and asserts that it changes nothing if it is rejected.
 fn run_step(cluster: &mut Cluster, by: NodeId, name: Vec<u8>, step: Step) {
     let before = cluster.clone();
     let is_accepted = match step {
@@ -63,7 +63,7 @@ fn run_step(cluster: &mut Cluster, by: NodeId, name: Vec<u8>, step: Step) {
             cluster.set_metadata(by, vec![(name, value)]).is_ok()
         }
     };
-    assert!(is_accepted || *cluster == before, "a refused change leaves the properties as they were");
+    assert!(is_accepted || *cluster == before, "a rejected change must not modify the properties");
 }
 
 fn two_sides(history: History) -> [Cluster; 2] {
@@ -91,7 +91,7 @@ cartwheel_laws::laws! {
             && merge(&both, &b) == both
     }
 
-    fn merging_keeps_types_active_and_the_whole_properties_of_one_side(history: History) -> bool {
+    fn merging_keeps_types_active_and_the_complete_properties_of_one_side(history: History) -> bool {
         let [a, b] = two_sides(history);
         let both = merge(&a, &b);
         (0..3).all(|name: u8| {
@@ -180,11 +180,11 @@ fn a_type_is_created_then_activated_and_then_can_only_be_changed() {
     assert_eq!(cluster.set_type_props(me, &name, one.clone()), Err(TypeError::NotActive));
     assert_eq!(cluster.set_props(me, bucket(&name), one.clone()), Err(PropsError::NoType));
     assert_eq!(cluster.create_type(me, name.clone(), Props::default()), Ok(()));
-    assert!(!cluster.has_type(&name), "clients do not find it yet");
+    assert!(!cluster.has_type(&name), "not yet visible to clients");
     assert_eq!(cluster.set_type_props(me, &name, one.clone()), Err(TypeError::NotActive));
-    assert_eq!(cluster.create_type(me, name.clone(), one.clone()), Ok(()), "created anew");
+    assert_eq!(cluster.create_type(me, name.clone(), one.clone()), Ok(()), "an inactive type can be created again");
     assert_eq!(cluster.activate_type(&name), Ok(()));
-    assert_eq!(cluster.activate_type(&name), Ok(()), "it is");
+    assert_eq!(cluster.activate_type(&name), Ok(()), "activation is idempotent");
     assert!(cluster.has_type(&name));
     assert_eq!(cluster.create_type(me, name.clone(), one.clone()), Err(TypeError::AlreadyActive));
     assert_eq!(cluster.effective_props_of(&bucket(&name), &defaults()).n, 1);

@@ -1,4 +1,4 @@
-//! Runs each history twice: on small values, and on values whose elements are padded until they are large.
+//! Property tests that run each history twice: on small values, and on values whose elements are padded to make them large.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -26,7 +26,7 @@ fn next_dot(value: &DataType, copy: usize) -> Dot {
 }
 
 fn set_op(n: u8) -> SetOp {
-    let elements = |count: u8| (0..count).map(|at| Bytes::from(vec![(n / 4 + at * 7) % 40])).collect();
+    let elements = |count: u8| (0..count).map(|index| Bytes::from(vec![(n / 4 + index * 7) % 40])).collect();
     match n % 4 {
         0 => SetOp { adds: Vec::new(), removes: elements(1) },
         1 => SetOp { adds: elements(1), removes: elements(9) },
@@ -58,11 +58,11 @@ type Step = (u8, u8, u8, u8, u8);
 fn run(kind: Kind, steps: &[Step], convert: &dyn Fn(&Bytes) -> Bytes) -> Vec<(DataType, bool)> {
     let mut copies = vec![DataType::new(kind); COPIES];
     let mut history: Vec<(DataType, bool)> = Vec::new();
-    for (number, &(at, action, n, m, read)) in steps.iter().enumerate() {
-        let at = usize::from(at) % COPIES;
+    for (number, &(copy, action, n, m, read)) in steps.iter().enumerate() {
+        let copy = usize::from(copy) % COPIES;
         let seen = history.iter().rev().nth(usize::from(read % 8)).map(|(value, _)| value.clock().clone());
-        let dot = next_dot(&copies[at], at);
-        let mut value = copies[at].clone();
+        let dot = next_dot(&copies[copy], copy);
+        let mut value = copies[copy].clone();
         let mut is_accepted = true;
         match action % 16 {
             0..=3 => value = value.merge(&copies[usize::from(n) % COPIES]),
@@ -79,9 +79,9 @@ fn run(kind: Kind, steps: &[Step], convert: &dyn Fn(&Bytes) -> Bytes) -> Vec<(Da
             }
         }
         if is_accepted {
-            copies[at] = value;
+            copies[copy] = value;
         }
-        history.push((copies[at].clone(), is_accepted));
+        history.push((copies[copy].clone(), is_accepted));
     }
     history
 }
@@ -156,10 +156,10 @@ fn a_difference_has_only_what_has_changed() {
     let mut difference = left.merge(&right).difference_from(&unshared_base).expect("both are large");
     assert_eq!((difference.changed.value_bytes(), difference.removed.len()), (8, 1));
     difference.removed.clear();
-    assert!(base.with_difference(&difference).is_none(), "a damaged difference gives nothing");
+    assert!(base.with_difference(&difference).is_none(), "a corrupt delta must be rejected");
 }
 
-/// Journals and peers of other releases hold these digests.
+/// These digests are stored in journals and exchanged with peers running other releases.
 #[test]
 fn the_digests_do_not_change() {
     let steps: Vec<Step> =

@@ -1,4 +1,4 @@
-//! Splits a state into its elements and fields, and puts it together again.
+//! Splitting a state into its elements and fields, and reassembling it.
 //!
 //! Peers and journals hold the digests of these parts, so the bytes that are hashed must never change.
 
@@ -17,38 +17,38 @@ use crate::datatype::size::{of_content, of_field};
 use crate::datatype::{DotSet, Entry, Field, FieldValue, Kind, Map, Register, Set, State};
 use crate::version::Dot;
 
-/// The memory of a part beside its content, with its share of the tree.
+/// The memory overhead of a part, including its share of the tree.
 const PART_MEMORY_BYTES: u64 = 136;
 /// A field takes at most about this many times its size in memory.
 const FIELD_MEMORY_FACTOR: u64 = 4;
 
-/// Names an element or a field. A field sorts directly before everything that it contains.
+/// The position of an element or a field. A field sorts immediately before everything that it contains.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Place {
-    /// These fields lead from the outermost map to the field itself, or to the set of the element.
+    /// The path from the outermost map to the field itself, or to the element's set.
     pub path: Arc<[Field]>,
     pub element: Option<SmallVec<[u8; 24]>>,
 }
 
 #[derive(Debug, Hash)]
 enum Content {
-    /// An element of a set that only grows has no dots.
+    /// The element's dots. Empty in a grow-only set.
     Element(SmallVec<[Dot; 1]>),
-    /// A set or a map is empty here, because its content has parts of its own.
+    /// A nested set or map is stored empty here, because its content is in separate parts.
     Field(Box<Entry>),
 }
 
-/// A part owns its bytes. A slice would keep a whole buffer of the network in memory.
+/// One element or field. It owns its bytes, because a slice would keep an entire network buffer alive.
 #[derive(Debug)]
 pub struct Part {
     pub place: Place,
     content: Content,
     pub digest: u128,
-    /// The part is the first one in the nodes of the tree up to this height. One part in 16 reaches the next level.
+    /// The part starts a new tree node at every height up to this one. One part in 16 reaches the next level.
     pub level: u8,
 }
 
-/// The sums over some parts.
+/// Sizes summed over a set of parts.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Totals {
     pub value_bytes: u64,
@@ -81,7 +81,7 @@ impl Part {
         let (value_bytes, size_bytes, content_bytes) = match (&self.content, self.place.path.last()) {
             (Content::Field(entry), Some(field)) => {
                 let size_bytes = of_field(field, entry);
-                let names: usize = self.place.path.iter().map(|it| size_of::<Field>() + it.name.len()).sum();
+                let names: usize = self.place.path.iter().map(|outer| size_of::<Field>() + outer.name.len()).sum();
                 let value_bytes = field.name.len() as u64 + entry.value.value_bytes();
                 (value_bytes, size_bytes, FIELD_MEMORY_FACTOR * size_bytes + names as u64)
             }
@@ -101,7 +101,7 @@ impl Part {
             Content::Field(entry) => {
                 match &entry.value {
                     FieldValue::Counter(counter) => {
-                        counter.0.iter().for_each(|(&actor, it)| visit(Dot { actor, counter: it.counter }));
+                        counter.0.iter().for_each(|(&actor, count)| visit(Dot { actor, counter: count.counter }));
                     }
                     FieldValue::Register(register) => register.0.keys().copied().for_each(&mut visit),
                     FieldValue::Flag(flag) => flag.0.dots().iter().copied().for_each(&mut visit),
@@ -174,7 +174,7 @@ impl Splitter {
             let value = match &entry.value {
                 FieldValue::Map(_) | FieldValue::Set(_) => field.kind.empty(),
                 FieldValue::Register(Register(values)) => {
-                    FieldValue::Register(Register(values.iter().map(|(dot, it)| (*dot, copy(it))).collect()))
+                    FieldValue::Register(Register(values.iter().map(|(dot, value)| (*dot, copy(value))).collect()))
                 }
                 FieldValue::Counter(_) | FieldValue::Flag(_) => entry.value.clone(),
             };
@@ -189,7 +189,7 @@ impl Splitter {
     }
 }
 
-/// Does the opposite of [`split`]. The fields that contain a part must be among `parts`.
+/// The inverse of [`split`]. For every part, `parts` must include the fields that contain it.
 pub fn join<'a>(kind: Kind, parts: impl Iterator<Item = &'a Part>) -> State {
     let mut parts = parts.peekable();
     let state = match kind {

@@ -1,4 +1,4 @@
-//! Selects the places of a large state that an operation can read or change.
+//! Selection of the places in a large state that an operation can read or modify.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -11,7 +11,7 @@ use super::tree::Tree;
 use crate::datatype::{Field, FieldOp, MapOp, Op, Removal, RemovalTarget};
 use crate::version::VersionVector;
 
-/// With each place, a selection has the fields that contain it.
+/// A set of places that always includes the fields enclosing each of them.
 pub struct Selection<'a> {
     tree: &'a Tree,
     pub(super) places: BTreeSet<Place>,

@@ -1,8 +1,6 @@
-//! Keeps parts in a search tree that never changes: an edit makes new nodes on the way to its part, and shares all others.
+//! A persistent search tree of parts: an edit copies the nodes on the path to its part, and shares all others.
 //!
-//! The hash of a place decides whether a node begins there (Auvolat and Taïani, "Merkle Search Trees", 2019). So equal parts give
-//! equal trees, whatever their history, and a comparison skips the nodes with equal digests. Libraries of persistent maps skip only
-//! the nodes that two maps share in memory, and a value from a peer shares none with the one from the disk.
+//! The hash of a place determines whether a node starts there (Auvolat and Taïani, "Merkle Search Trees", 2019). Equal parts therefore give equal trees regardless of history, and a comparison can skip nodes with equal digests. Persistent map libraries skip only the nodes that two maps share in memory, and a value from a peer shares none with the one from disk.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -17,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::part::{Part, Place, Totals};
 use crate::version::{Dot, VersionVector};
 
-/// The height of the children of the root. Each of them has 65,536 parts on average.
+/// The height of the root's children, each of which holds 65,536 parts on average.
 const TOP_HEIGHT: u8 = 4;
 
 #[derive(Clone, Default)]
@@ -35,7 +33,7 @@ struct Node {
     level: u8,
     digest: u128,
     totals: Totals,
-    /// The earliest dot of each actor in the parts. Only a delete needs them.
+    /// The earliest dot of each actor in the parts. Computed lazily, because only deletes need it.
     earliest: OnceBox<Vec<Dot>>,
 }
 
@@ -54,7 +52,7 @@ impl Edit<'_> {
 }
 
 impl Tree {
-    /// Of several edits of a place, the first one counts.
+    /// Applies `edits`. If several target the same place, the first one wins.
     #[must_use]
     pub fn edited<'a>(&self, edits: impl Iterator<Item = Edit<'a>>) -> Self {
         let mut edits: Vec<Edit> = edits.collect();
@@ -81,15 +79,15 @@ impl Tree {
         let mut stack = Vec::with_capacity(usize::from(TOP_HEIGHT) + 1);
         let mut children = self.top();
         while let Some(Child::Node(_)) = children.first() {
-            let at = children.partition_point(|child| child.first().place <= *start).saturating_sub(1);
-            stack.push(children[at + 1..].iter());
-            children = children[at].children();
+            let index = children.partition_point(|child| child.first().place <= *start).saturating_sub(1);
+            stack.push(children[index + 1..].iter());
+            children = children[index].children();
         }
         stack.push(children[children.partition_point(|child| child.first().place < *start)..].iter());
         walk(stack, |_| true)
     }
 
-    /// Returns the parts that have a dot of `seen`.
+    /// Returns the parts that have a dot in `seen`.
     pub fn parts_with_dots<'a>(&'a self, seen: &'a VersionVector) -> impl Iterator<Item = &'a Part> {
         walk(alloc::vec![self.0.as_slice().iter()], |child| {
             let mut has_dot = false;
@@ -98,7 +96,7 @@ impl Tree {
         })
     }
 
-    /// Returns the parts of this tree that `other` lacks or has in another form, and the same of `other`.
+    /// Returns the parts of this tree that are missing or different in `other`, and vice versa.
     pub fn differences<'a>(&'a self, other: &'a Self) -> [Vec<&'a Part>; 2] {
         let mut sides = [self, other].map(|tree| Vec::from_iter(&tree.0));
         for _ in 0..=TOP_HEIGHT {
@@ -179,7 +177,7 @@ impl Child {
     }
 }
 
-/// Visits the rest of each level in `stack`, the deepest first. It skips a child that is not `is_wanted`, with all below it.
+/// Visits the rest of each level in `stack`, deepest first, skipping the subtrees that fail `is_wanted`.
 fn walk<'a>(
     mut stack: Vec<slice::Iter<'a, Child>>,
     is_wanted: impl Fn(&Child) -> bool,
@@ -195,20 +193,20 @@ fn walk<'a>(
     })
 }
 
-/// Applies sorted `edits` to neighbours that have the given `height`. Parts have the height 0.
+/// Applies sorted `edits` to adjacent nodes of the given `height`. Parts have height 0.
 fn edit_nodes(nodes: &[Child], height: u8, mut edits: &[Edit]) -> Vec<Child> {
     if height == 0 {
         return edit_parts(nodes, edits);
     }
     let mut result = Vec::with_capacity(nodes.len() + 1);
-    for at in 0..nodes.len().max(1) {
-        let count = match nodes.get(at + 1) {
+    for index in 0..nodes.len().max(1) {
+        let count = match nodes.get(index + 1) {
             Some(next) => edits.partition_point(|edit| *edit.place() < next.first().place),
             None => edits.len(),
         };
         let (own, later) = edits.split_at(count);
         edits = later;
-        match nodes.get(at) {
+        match nodes.get(index) {
             Some(node) if own.is_empty() => append(&mut result, node.clone(), height),
             node => {
                 let children = edit_nodes(node.map_or(&[], Child::children), height - 1, own);
@@ -227,9 +225,9 @@ fn edit_parts(mut parts: &[Child], edits: &[Edit]) -> Vec<Child> {
     let mut result = Vec::with_capacity(parts.len() + edits.len());
     for edit in edits {
         let found = parts.binary_search_by(|part| part.first().place.cmp(edit.place()));
-        let (Ok(at) | Err(at)) = found;
-        result.extend_from_slice(&parts[..at]);
-        parts = &parts[at + usize::from(found.is_ok())..];
+        let (Ok(index) | Err(index)) = found;
+        result.extend_from_slice(&parts[..index]);
+        parts = &parts[index + usize::from(found.is_ok())..];
         if let Edit::Put(part) = edit {
             result.push(Child::Part(Arc::clone(part)));
         }
@@ -238,7 +236,7 @@ fn edit_parts(mut parts: &[Child], edits: &[Edit]) -> Vec<Child> {
     result
 }
 
-/// A node that has lost the part with which it began becomes the end of the node before it.
+/// Appends `node`, or merges it into the preceding node if it has lost the part that started it.
 fn append(nodes: &mut Vec<Child>, node: Child, height: u8) {
     match nodes.last_mut().filter(|_| node.level() < height) {
         None => nodes.push(node),
@@ -250,7 +248,7 @@ fn append(nodes: &mut Vec<Child>, node: Child, height: u8) {
     }
 }
 
-/// Both sides are sorted, and have the same height.
+/// Removes the children that both sides have. Both must be sorted and of the same height.
 fn without_common<'a>(sides: &[Vec<&'a Child>; 2]) -> [Vec<&'a Child>; 2] {
     let [mut left, mut right] = sides.each_ref().map(|side| side.iter().copied().peekable());
     let [mut only_left, mut only_right] = [Vec::new(), Vec::new()];

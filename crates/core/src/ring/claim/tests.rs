@@ -1,4 +1,4 @@
-//! Checks the promises of [`claim_homes`] with random histories of members.
+//! Tests of the guarantees of [`claim_homes`] on random membership histories.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use super::{Claimant, claim_homes};
 use crate::id::NodeId;
 use crate::ring::{Ring, RingError};
 
-/// A ring, and changes of its members. After each change, the homes are claimed again.
+/// A ring and a sequence of membership changes. The claim is rerun after each.
 #[derive(Clone, Debug)]
 struct History {
     partitions: u32,
@@ -63,8 +63,8 @@ impl History {
             match *change {
                 Change::Leave(node) if nodes.len() > 1 => _ = nodes.remove(node % nodes.len()),
                 Change::Reshare { node, weight, zone } if !nodes.is_empty() => {
-                    let at = node % nodes.len();
-                    nodes[at] = Claimant { weight, zone, ..nodes[at] };
+                    let index = node % nodes.len();
+                    nodes[index] = Claimant { weight, zone, ..nodes[index] };
                 }
                 Change::Join { weight, zone } => nodes.push(Claimant { node: NodeId(id ^ 5), weight, zone }),
                 _ => return true,
@@ -95,7 +95,7 @@ fn kept(homes: &[NodeId]) -> BTreeMap<NodeId, usize> {
     kept
 }
 
-/// Returns how often each of `nodes` is among `homes`. A node that keeps nothing counts too.
+/// Returns how often each of `nodes` appears in `homes`, including zero counts.
 fn counts(nodes: &[Claimant], homes: &[NodeId]) -> Vec<usize> {
     nodes.iter().map(|node| homes.iter().filter(|home| **home == node.node).count()).collect()
 }
@@ -189,8 +189,7 @@ fn equal_nodes_are_the_first_homes_of_about_the_same_number_of_partitions() {
     }
 }
 
-/// With as many zones as homes, each zone keeps every partition. With fewer zones, each keeps every partition at least
-/// once. With more zones, none keeps a partition twice.
+/// With as many zones as homes, each zone stores every partition. With fewer zones, each stores every partition at least once. With more zones, none stores a partition twice.
 #[test]
 fn zones_limit_the_shares_of_their_nodes() {
     for (zones, shares) in [

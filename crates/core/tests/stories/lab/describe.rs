@@ -1,4 +1,4 @@
-//! Describes messages and states in the words of the scripts.
+//! The text form of messages and states in the golden scripts.
 
 use super::{ClientReply, Event, Message, values};
 use cartwheel_core::listing::ListingMessage;
@@ -23,7 +23,7 @@ pub fn event(node: u64, event: &Event) -> Option<String> {
     Some(format!("n{node}: {what}"))
 }
 
-/// Describes the epoch and phase of the ring, and the nodes that have another status than `Member`.
+/// Describes the ring's epoch and phase, and the nodes whose status is not `Member`.
 pub fn cluster(cluster: &Cluster) -> String {
     let phase = cluster.ring.phase().map(|phase| format!(" {phase:?}")).unwrap_or_default();
     let others = cluster.members.iter().filter(|(_, member)| member.status != MemberStatus::Member);

@@ -1,4 +1,4 @@
-//! Executes the storage requests of the test cluster on maps in memory.
+//! The test cluster's in-memory store.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ impl TestCluster {
     }
 }
 
-/// Executes a request on a disk that works. The caller keeps the state of the cluster.
+/// Executes a request on a healthy disk. The caller is responsible for saving the cluster state.
 pub fn execute(
     disk: &mut BTreeMap<Key, Record>,
     partitions: u32,

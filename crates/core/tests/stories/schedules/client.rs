@@ -1,4 +1,4 @@
-//! Plays a client library for one action, and keeps what it has sent and got.
+//! A model of a client library that performs one action, and records what it sent and received.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub struct Client {
     pub id: RequestId,
     pub node: u64,
     pub call: Option<CallId>,
-    /// The time of the next attempt, or the end of the wait for `call`. `None`: the action has ended.
+    /// When the next attempt starts, or `call` times out. `None` once the action has finished.
     pub wakes_at: Option<Instant>,
     failures: u32,
     pub began_at: Instant,
@@ -29,7 +29,7 @@ pub struct Client {
     pub attempts_run: u32,
     pub succeeded_at: Option<Instant>,
     pub ended_at: Instant,
-    /// A node had a request of this client while one clock was wrong, and it could not read a majority of right ones.
+    /// Whether a node handled one of this client's requests while a clock was wrong and it could not read a majority of correct ones.
     pub has_met_clock_doubt: bool,
 }
 
@@ -138,7 +138,7 @@ impl Client {
         self.ended_at = now;
     }
 
-    /// Returns whether this client has read `name`, and has sent a write that removes it.
+    /// Returns whether this client has read `name` and sent a write that removes it.
     pub fn removes(&self, name: &str) -> bool {
         let is_meant = !matches!(self.action, Action::Remove(element) if element != name);
         is_meant && self.attempts_run > 0 && self.read.as_ref().is_some_and(|read| read.count(name) > 0)

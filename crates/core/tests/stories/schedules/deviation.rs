@@ -1,4 +1,4 @@
-//! Defines how a run can deviate from the plain order of its steps, and where.
+//! How and where a run can deviate from the default order of its steps.
 
 use cartwheel_core::internal::{Message, StorageOp, StorageRequest};
 use cartwheel_core::message::ReplicaMessage;
@@ -17,10 +17,10 @@ pub enum Deviation {
     DiskHangs,
     Paused,
     Killed,
-    /// The node is killed, and starts again at once.
+    /// The node is killed and restarts immediately.
     Restarted,
     PowerLost,
-    /// Only clients reach the node.
+    /// Only clients can reach the node.
     CutOff,
     ClockAhead,
     ClockBehind,
@@ -32,12 +32,12 @@ pub type Schedule = Vec<(u32, Deviation)>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Placement {
     EveryStep,
-    /// A deviation happens only where it decides who knows of a write.
+    /// Only the steps that decide which nodes learn of a write.
     MainSteps,
 }
 
 impl Placement {
-    /// Returns what can happen before `step`, to the step itself or to the node that takes it.
+    /// Returns the deviations that can hit `step`, or its node just before it.
     pub fn deviations(self, step: &Step) -> &'static [Deviation] {
         let (every, main): (&[_], &[_]) = match step {
             Step::Clock { has_expiry: true } => (&[ClockAhead, ClockBehind], &[ClockAhead, ClockBehind]),
@@ -62,7 +62,7 @@ impl Placement {
             ),
             Step::Respond(reply) => (
                 &[Dropped, Paused, Killed, Restarted, PowerLost, CutOff],
-                if reply.result.as_ref().is_ok_and(|it| it.dot.is_some()) {
+                if reply.result.as_ref().is_ok_and(|answer| answer.dot.is_some()) {
                     &[Dropped, Restarted]
                 } else {
                     &[]
@@ -75,7 +75,7 @@ impl Placement {
 }
 
 impl Deviation {
-    /// A healthy network also delivers messages in any order.
+    /// Reordering is not a fault, because a healthy network does it too.
     pub fn is_fault(self) -> bool {
         self != Overtaken
     }

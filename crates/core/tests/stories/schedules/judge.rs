@@ -1,4 +1,4 @@
-//! Judges a run by what its clients have sent and got.
+//! The checker, which verifies a run against what its clients sent and received.
 
 use std::time::Duration;
 
@@ -16,31 +16,31 @@ pub enum Guarantee {
     Once,
     AllShown,
     Converged,
-    /// With one fault, every action succeeds whose client goes on to the next node.
+    /// With one fault, every action succeeds if its client moves on to the next node.
     Available,
     Invariants,
 }
 
-/// The cases in which a value is there that should be gone. `docs/design/schedules.md` says why they stay.
+/// The accepted cases in which a value that should be gone is present. `docs/design/schedules.md` explains why they remain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exemption {
-    /// A put was executed twice, and the remover had read only the earlier attempt.
+    /// A put was executed twice, and the client that removed it had read only the earlier attempt.
     LaterAttempt,
-    /// A change of a data type was executed twice, and the remover had read only one execution.
+    /// An operation on a data type was executed twice, and the client that removed it had read only one execution.
     RepeatedChange,
-    /// A value outlives its time, because the node of its writer or its reader could not outvote a wrong clock.
+    /// A value outlives its time to live, because its writer's or reader's node could not outvote a wrong clock.
     ClockInDoubt,
 }
 
-/// A broken guarantee comes first in the order, so that no exemption hides it.
+/// A violation sorts first, so that no exemption can hide it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
     Broken(Guarantee),
     Exempt(Exemption),
 }
 
-/// Returns the worst verdict with its reason, or `None` if all guarantees have held.
-pub fn judge(world: &World, faults: usize) -> Option<(Verdict, String)> {
+/// Returns the worst verdict with its reason, or `None` if all guarantees held.
+pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
     let nodes = world.setting.story.nodes as usize;
     let (actors, last) = world.clients.split_at(world.clients.len() - nodes);
     let mut found = Vec::new();
@@ -48,7 +48,7 @@ pub fn judge(world: &World, faults: usize) -> Option<(Verdict, String)> {
     if !world.has_settled || shown.iter().any(|names| names.is_none() || *names != shown[0]) {
         found.push((
             Verdict::Broken(Guarantee::Converged),
-            format!("the nodes do not come to agree, and show {shown:?}"),
+            format!("the nodes do not converge, and show {shown:?}"),
         ));
     }
     let must_succeed = faults <= 1 && !world.setting.story.has_staying_clients;
@@ -58,7 +58,7 @@ pub fn judge(world: &World, faults: usize) -> Option<(Verdict, String)> {
     for (index, reader) in world.clients.iter().enumerate().rev() {
         let Some(read) = &reader.read else { continue };
         let is_last = index >= actors.len();
-        // Without fallbacks, the quorums of a read and of an earlier write have a node in common.
+        // Without fallbacks, the quorums of a read and of an earlier write overlap.
         let is_fresh = is_last || nodes == 3;
         let is_before =
             |client: &Client| is_fresh && client.succeeded_at.is_some_and(|at| at < reader.began_at);
@@ -100,7 +100,7 @@ fn has_expired(writer: &Client, written_at: Instant, now: Instant) -> bool {
     matches!(writer.action, Action::PutFor(_, ttl) if written_at + Duration::from_secs(ttl.into()) <= now)
 }
 
-/// Returns whether the value of `writer` may have expired, or was removed by a write that is not lost itself.
+/// Returns whether the value of `writer` may have expired, or was removed by a write that was not itself lost.
 fn may_be_missing(actors: &[Client], writer: &Client, read: &Read) -> bool {
     let Some(name) = writer.action.written() else { return true };
     let stands = |remover: &Client| {
@@ -111,7 +111,7 @@ fn may_be_missing(actors: &[Client], writer: &Client, read: &Read) -> bool {
         || actors.iter().any(|client| client.removes(name) && client.began_at <= read.at && stands(client))
 }
 
-/// An exemption needs proof from the stores: the client's repetition has caused a second dot, which the remover had not read.
+/// An exemption requires evidence from the stores: the client's retry produced a second dot, which the remover had not read.
 fn exemption(world: &World, writer: &Client, remover: &Client) -> Option<Exemption> {
     let context = &remover.read.as_ref()?.context.0;
     let executions: Vec<_> =
@@ -123,7 +123,7 @@ fn exemption(world: &World, writer: &Client, remover: &Client) -> Option<Exempti
         let read = executions.iter().filter(|(dot, _)| context.contains(*dot)).count();
         return (1..executions.len()).contains(&read).then_some(Exemption::RepeatedChange);
     }
-    let attempt = |write: &Write| (0..writer.attempts_run).find(|at| writer.context(*at) == write.context);
+    let attempt = |write: &Write| (0..writer.attempts_run).find(|earlier| writer.context(*earlier) == write.context);
     let read = executions.iter().filter(|(dot, _)| context.contains(*dot));
     let last_read = read.filter_map(|(_, write)| attempt(write)).max()?;
     executions.iter().any(|(_, write)| attempt(write) > Some(last_read)).then_some(Exemption::LaterAttempt)

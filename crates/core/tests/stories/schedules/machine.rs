@@ -1,4 +1,4 @@
-//! Holds one node with its disk, its clock and its present faults.
+//! One node with its disk, its clock and its current faults.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use cartwheel_core::{Boot, Key};
 use super::world::Step;
 use crate::lab::store;
 
-/// With the fewest partitions, anti-entropy comes to the key soonest.
+/// The minimum, so that anti-entropy reaches the key as soon as possible.
 pub const PARTITIONS: u32 = 8;
 pub const DAY_US: i64 = 86_400_000_000;
 
@@ -22,14 +22,14 @@ pub struct Machine {
     pub node: Option<Box<Node>>,
     pub disk: Disk,
     pub clock_offset_us: i64,
-    /// The time at which the driver reads the clock of each peer again. Without an entry, it does so at once.
+    /// When the driver next reads each peer's clock. Without an entry, it does so immediately.
     pub next_readings: BTreeMap<u64, Instant>,
     pub is_cut_off: bool,
     /// A machine without power does not even refuse connections.
     pub is_without_power: bool,
-    /// The steps that wait while the node is paused.
+    /// The steps queued while the node is paused.
     pub pause: Option<Vec<Step>>,
-    /// The steps that wait while the disk hangs. It has begun the first of them.
+    /// The steps queued while the disk hangs. The first of them has already started.
     pub hang: Option<Vec<Step>>,
 }
 
@@ -55,7 +55,7 @@ impl Machine {
         self.node.as_ref().filter(|_| self.is_running())?.next_timeout()
     }
 
-    /// Returns whether the disk had not begun the update, and has cancelled it.
+    /// Cancels the update unless the disk has started it. Returns `true` if it was cancelled.
     pub fn cancel(&mut self, ticket: Ticket) -> bool {
         let is_meant = |step: &mut Step| matches!(step, Step::Store(request) if request.ticket == ticket);
         self.hang.as_mut().is_some_and(|steps| steps.extract_if(1.., is_meant).count() > 0)

@@ -1,19 +1,19 @@
-//! Runs all schedules of a story, shorter ones first. Each run starts the nodes anew, because a node cannot be copied.
+//! Breadth-first search over a story's schedules. Each run starts the nodes from scratch, because a node cannot be cloned.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::deviation::{Placement, Schedule};
-use super::judge::{Guarantee, Verdict, judge};
+use super::judge::{Guarantee, Verdict, check_run};
 use super::story::Story;
 use super::world::{Setting, World};
 
 #[derive(Default)]
 pub struct Report {
-    /// The number of schedules, by the number of their deviations.
+    /// The number of schedules, indexed by their number of deviations.
     pub schedules: Vec<u64>,
-    /// The findings by their verdict, and by the number of their faults.
+    /// The findings, by verdict and number of faults.
     pub findings: BTreeMap<(Verdict, usize), Finding>,
 }
 
@@ -22,7 +22,7 @@ pub struct Finding {
     pub shortest: String,
 }
 
-/// The search ends at the first schedule that breaks a guarantee.
+/// Stops at the first schedule that violates a guarantee.
 pub fn search(story: Story, placement: Placement, deviations_max: usize) -> Report {
     let setting = Setting::new(story);
     let mut report = Report { schedules: vec![0; deviations_max + 1], ..Report::default() };
@@ -52,7 +52,7 @@ pub fn search(story: Story, placement: Placement, deviations_max: usize) -> Repo
 
 fn run(world: &mut World, faults: usize) -> Option<(Verdict, String)> {
     match catch_unwind(AssertUnwindSafe(|| world.run())) {
-        Ok(()) => judge(world, faults),
+        Ok(()) => check_run(world, faults),
         Err(_) => Some((Verdict::Broken(Guarantee::Invariants), "the run panics".into())),
     }
 }

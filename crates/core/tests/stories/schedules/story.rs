@@ -1,4 +1,4 @@
-//! Defines what the clients do with one key.
+//! Stories: what the clients do with one key.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,16 +6,16 @@ use std::time::Duration;
 use cartwheel_core::bucket::Datatype;
 use cartwheel_core::flaw::Flaw;
 
-/// The increment with the n-th name adds 10 to the power of n. So the digits of a counter show how often each has counted.
+/// The nth increment adds 10^n, so the digits of a counter show how often each one was counted.
 pub const INCREMENTS: [&str; 3] = ["1", "10", "100"];
 
-/// Each value, element and increment of a story has a name of its own.
+/// What one client does. Each value, element and increment in a story has a unique name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     Get,
-    /// The put has no context.
+    /// A put without a context.
     Put(&'static str),
-    /// The put has no context, and the value lives for this many seconds.
+    /// A put without a context, and with a time to live in seconds.
     PutFor(&'static str, u32),
     Replace(&'static str),
     Delete,
@@ -51,19 +51,19 @@ impl fmt::Display for Action {
     }
 }
 
-/// Each action has a client of its own, which begins at the node with the given number.
+/// One line of a story. Each action has its own client, which starts at the given node.
 #[derive(Clone, Copy, Debug)]
 pub enum Line {
     /// The action runs without deviations.
     Given(u64, Action),
-    /// The action begins when all earlier ones have ended.
+    /// The action starts once all earlier ones have finished.
     Then(u64, Action),
-    /// The action begins at the same moment as the one before.
+    /// The action starts at the same moment as the previous one.
     Together(u64, Action),
-    /// The action begins as soon as the one before has ended, or has to wait.
+    /// The action starts as soon as the previous one finishes or has to wait.
     Meanwhile(u64, Action),
     Wait(Duration),
-    /// All faults end, except that of a clock.
+    /// All faults end, except a wrong clock.
     Recover,
 }
 
@@ -75,7 +75,7 @@ pub struct Story {
     pub datatype: Option<Datatype>,
     pub lines: &'static [Line],
     pub has_numbered_attempts: bool,
-    /// A client repeats a write at the node that has reported a timeout, and not at the next one.
+    /// Whether a client retries a write at the node that reported a timeout, rather than at the next one.
     pub has_staying_clients: bool,
     pub flaw: Option<Flaw>,
 }

@@ -1,4 +1,4 @@
-//! Runs a story under one schedule. Steps take no time, and run in the order in which they arise. Time passes when none is left.
+//! One run of a story under one schedule. Steps take no time, and run in the order in which they arise. Time advances when none are left.
 
 mod faults;
 mod steps;
@@ -28,7 +28,7 @@ const GAP: Duration = Duration::from_millis(1);
 const HEALING_TIME_MAX: Duration = Duration::from_secs(120);
 const BUCKET_TYPE: &[u8] = b"stories";
 
-/// A founded cluster. Each run starts its nodes on copies of these disks.
+/// A bootstrapped cluster. Each run starts its nodes on copies of these disks.
 pub struct Setting {
     pub story: Story,
     ring: Ring,
@@ -64,22 +64,22 @@ pub struct World<'a> {
     schedule: &'a [(u32, Deviation)],
     may_deviate: bool,
     step_number: u32,
-    /// Each of these can follow the last deviation of this run.
+    /// The deviations that could follow this run's last one.
     pub further_deviations: Schedule,
     now: Instant,
     machines: Vec<Machine>,
     outbox: Outbox,
-    /// Each step has the number of the node that takes it.
+    /// The pending steps, each with the node that takes it.
     steps: VecDeque<(u64, Step)>,
     overtaken: VecDeque<(Instant, u64, Step)>,
     held: Vec<(u64, Step)>,
     calls: u64,
-    /// The last clients read the key through each node, after the cluster has healed.
+    /// The last of these read the key through each node after the cluster has healed.
     pub clients: Vec<Client>,
-    /// Every dot that a store has issued. Only exemptions look at these.
+    /// Every dot that a store has issued. Used only for exemptions.
     pub executions: Vec<(Dot, Arc<Write>)>,
     pub has_settled: bool,
-    /// The run in words. `None`: nobody will read it.
+    /// A readable account of the run, or `None` if none is needed.
     pub log: Option<String>,
 }
 
@@ -113,7 +113,7 @@ impl<'a> World<'a> {
             self.play(*line);
         }
         self.await_clients();
-        assert!(self.schedule.is_empty(), "the replay has taken other steps than the first run");
+        assert!(self.schedule.is_empty(), "the replay diverged from the first run");
         self.may_deviate = false;
         self.recover();
         let limit = self.now + HEALING_TIME_MAX;
@@ -168,9 +168,9 @@ impl<'a> World<'a> {
         self.run_until(Self::is_settled);
     }
 
-    /// Returns whether all nodes serve, the homes agree, and nothing is left that could bring them another version.
+    /// Returns whether all nodes are serving, the homes agree, and nothing is left that could bring them another version.
     fn is_settled(&self) -> bool {
-        let digest = |machine: &Machine| machine.disk.records.values().next().map(|it| it.siblings.digest());
+        let digest = |machine: &Machine| machine.disk.records.values().next().map(|record| record.siblings.digest());
         let is_idle = |machine: &Machine| {
             let status = machine.node.as_ref().map(|node| node.status());
             status.is_some_and(|status| status.serves() && status.requests_running() == 0)

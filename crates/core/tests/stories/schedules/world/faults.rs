@@ -1,4 +1,4 @@
-//! Begins the deviations of a schedule, and ends them.
+//! Injection of a schedule's deviations, and recovery from them.
 
 use super::{GAP, Step, World, words};
 use crate::schedules::client::Failure;
@@ -6,11 +6,11 @@ use crate::schedules::deviation::Deviation;
 use crate::schedules::machine::DAY_US;
 
 impl World<'_> {
-    /// Returns what the schedule has for this step. After its end, the function collects what a longer one could have.
+    /// Returns the deviation scheduled for this step. Once the schedule is exhausted, collects the deviations that could extend it.
     pub(super) fn deviation_before(&mut self, node: u64, step: &Step) -> Option<Deviation> {
         self.step_number += 1;
-        if let [(at, deviation), rest @ ..] = self.schedule {
-            if *at != self.step_number {
+        if let [(number, deviation), rest @ ..] = self.schedule {
+            if *number != self.step_number {
                 return None;
             }
             self.schedule = rest;
@@ -23,7 +23,7 @@ impl World<'_> {
         None
     }
 
-    /// A step that a fault already prevents gets no deviation. Only one clock is wrong.
+    /// Skips steps that a fault already prevents, and allows only one wrong clock.
     fn has_effect(&self, node: u64, step: &Step) -> bool {
         let machine = &self.machines[node as usize - 1];
         match step {

@@ -1,4 +1,4 @@
-//! Plays the drivers of the nodes, and connects them with each other and with the clients.
+//! A model of the nodes' drivers, which connects the nodes to each other and to the clients.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ use super::{World, words};
 use crate::schedules::client::Failure;
 
 pub enum Step {
-    /// Nothing happens, unless the clock jumps.
+    /// A point at which the clock may jump.
     Clock {
         has_expiry: bool,
     },
     Request(ClientRequest),
     Store(StorageRequest),
     Sync,
-    /// The message leaves its node, and arrives at once.
+    /// The message leaves its node and arrives immediately.
     Send {
         to: u64,
         message: Message,
@@ -46,7 +46,7 @@ impl Step {
 impl World<'_> {
     pub(super) fn start(&mut self, node: u64) {
         let config = Config {
-            // A real node has this interval too.
+            // The same interval as on a real node.
             expiry_interval: Some(Duration::from_secs(1)),
             flaw: self.setting.story.flaw,
             ..Config::new(NodeId(node), self.setting.ring.clone())
@@ -60,7 +60,7 @@ impl World<'_> {
         self.report_commits(node);
     }
 
-    /// Passes the readings that are due to the nodes.
+    /// Passes the clock readings that are due to the nodes.
     pub(super) fn read_clocks(&mut self) {
         self.record_clock_doubts();
         for node in self.nodes() {
@@ -105,7 +105,7 @@ impl World<'_> {
                 Output::Event(Event::StoreStalled { ticket }) if machine.cancel(ticket) => {
                     cancelled.push(ticket);
                 }
-                Output::StartOver { .. } => panic!("n{node} takes its disk for an old copy"),
+                Output::StartOver { .. } => panic!("n{node} considers its disk stale"),
                 Output::Event(_) | Output::AdminReply(_) | Output::Contact { .. } | Output::Coverage(_) => {}
             }
         }
@@ -129,7 +129,7 @@ impl World<'_> {
         }
         match step {
             Step::Clock { .. } => {}
-            // A driver that wakes from a pause drops the requests of clients that have gone.
+            // A driver that resumes from a pause drops the requests of disconnected clients.
             Step::Request(request) if self.client_of(request.call).is_none() => {}
             Step::Request(request) => {
                 self.record_clock_doubts();

@@ -1,4 +1,4 @@
-//! Tells a run in words.
+//! The readable account of a run.
 
 use cartwheel_core::Answer;
 use cartwheel_core::id::RequestId;
