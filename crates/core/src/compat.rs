@@ -1,10 +1,10 @@
-//! Everything that exists only for the sake of earlier releases. A reader of the protocol can skip it.
+//! Compatibility with earlier releases. A reader of the protocol can skip this module.
 //!
-//! **Frozen types.** A public enum, or a struct with only public fields, cannot grow without breaking programs. So each such type that has to grow exists twice. Cartwheel uses the open one from [`crate::internal`]. Programs get the frozen copy from this module, which never changes.
+//! **Frozen types.** A public enum, or a struct with only public fields, cannot grow without breaking programs. So each such type that has to grow exists twice. Cartwheel uses the open one from [`crate::internal`]. Other programs get the frozen copy from this module, which never changes.
 //!
-//! **Encodings.** Older nodes drop fields that they do not know, and released types cannot gain any. So some facts travel inside a field that was made for something else. Each has a type of its own, and only the module here knows its encoding:
+//! **Encodings.** Older nodes drop fields that they do not know, and released types cannot gain any. So some facts are encoded in a field that was made for something else. Each fact has its own type, and only the module listed here knows its encoding:
 //!
-//! | fact | travels as | module |
+//! | fact | encoded as | module |
 //! |---|---|---|
 //! | the retry of a request | a dot of a node that does not exist | [`attempt`] |
 //! | what a member's release supports | a suffix of its address | [`address`] |
@@ -29,9 +29,9 @@ pub mod storage;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-/// The released copy of a type that has been opened.
+/// The frozen, released copy of an open type.
 pub trait Frozen: Sized {
-    /// The type that the project uses.
+    /// The type that Cartwheel uses internally.
     type Open;
 
     /// Converts to the open type, without loss.
@@ -79,9 +79,7 @@ impl<T: Frozen, E> Frozen for Result<T, E> {
 
 /// Defines an enum, and implements [`Frozen`] for it.
 ///
-/// The open enum after `for` must have all its variants. The field of a tuple variant needs a name here. A field whose type is
-/// itself [`Frozen`] is marked with `as frozen`. If a newer variant has a released form, two functions after the enum convert
-/// between them. Fields that only the open variant has follow a semicolon, with the values that they get on opening.
+/// The open enum after `for` must have all the variants of this one. The field of a tuple variant needs a name here. A field whose type is itself [`Frozen`] is marked with `as frozen`. If a newer variant can be encoded as a released one, two functions after the enum convert between them. Fields that only the open variant has follow a semicolon, with the values that `into_open` gives them.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __frozen_enum {

@@ -1,4 +1,4 @@
-//! Coordinates client requests: gets, puts and listings. [`quorum`] decides when enough nodes have replied.
+//! The coordinator's side of gets, puts and listings. [`quorum`] decides when enough nodes have replied.
 
 mod conditional;
 mod forward;
@@ -23,7 +23,7 @@ pub(crate) use put::{PutRequest, Puts, answer_caller};
 
 use crate::id::{CallId, NodeId, OpId};
 
-/// The receiver of a result: a client of this node, or a node that has forwarded a put of its own client.
+/// The recipient of a result: a client of this node, or a node that has forwarded its client's put.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caller {
     Client(CallId),

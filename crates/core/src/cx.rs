@@ -1,4 +1,4 @@
-//! Defines the state that all state machines of a node share, and the context in which they handle one input.
+//! The state that all state machines of a node share, and the context in which they handle one input.
 
 mod planted_bugs;
 
@@ -36,13 +36,14 @@ use crate::storage::Ticket;
 use crate::time::{Instant, Now, WallTime};
 use crate::version::{Actor, Expiry, Policy, Siblings};
 
-/// While the values that wait for the store have this many bytes, other nodes take the writes.
+/// While this many bytes of values are queued for the store, other nodes take the writes.
 pub(crate) const WAITING_VALUE_BYTES_MAX: u64 = 128 << 20;
-/// While the values that wait for the store have this many bytes, the node also refuses puts that no other node takes.
+/// While this many bytes of values are queued for the store, the node even rejects puts that no other node accepts.
 const PUT_VALUE_BYTES_MAX: u64 = 4 * WAITING_VALUE_BYTES_MAX;
-/// The longest time that a request may ask for. Its client may be gone long before, and the node does not notice that.
+/// The longest timeout that a request can set. The node does not notice if the client has disconnected in the meantime.
 const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
+/// The state that all state machines of a node share.
 #[derive(Debug)]
 pub(crate) struct Env {
     pub config: NodeConfig,
@@ -50,7 +51,7 @@ pub(crate) struct Env {
     pub deadlines: Deadlines,
     pub peer_requests: PeerRequests,
     pub pending_storage: PendingStorage,
-    /// The forwarded puts that this node has begun and not answered, each with the node that waits for it.
+    /// The forwarded puts that this node has started and not answered, each with the node that waits for it.
     pub waiting_forwarders: BTreeSet<(NodeId, OpId)>,
     /// The running requests whose clients have set a timeout.
     pub calls_with_timeout: BTreeSet<CallId>,
@@ -60,23 +61,21 @@ pub(crate) struct Env {
     pub hint_totals: HintTotals,
     pub cluster: Arc<Cluster>,
     pub cluster_digest: ClusterDigest,
-    /// The partitions that this node is a home of, but has not recovered yet after its disk was lost.
+    /// The partitions of which this node is a home, but which it has not recovered since it lost its disk.
     pub recovering: BTreeSet<Partition>,
-    /// This is true if the node may store writes without a hint for keys of which it is not a home. That happens if it
-    /// was a home before, or if hints took too much space.
+    /// Whether the store may have records without hints for keys of which this node is not a home. That happens if it used to be a home, or had no room for a hint.
     pub may_lack_hints: bool,
-    /// This is true if the status of a member has changed, and the state machines have not reacted yet.
+    /// Whether the status of a member has changed, and the state machines have yet to react.
     pub members_changed: bool,
-    /// This is true if the number of homes of some keys has changed while ownership moves. This node may have to fetch
-    /// more.
+    /// Whether the number of homes of some keys has changed during an ownership change, so that this node may have more to fetch.
     pub replica_counts_changed: bool,
-    /// This is true if the node has just noticed that its disk was lost, and must start a recovery.
+    /// Whether the node has just detected that its disk was lost, and must start a recovery.
     pub needs_recovery: bool,
     pub write_barrier: WriteBarrier,
     pub clocks: Clocks,
-    /// The wall clock at the start. Only planted bugs use it.
+    /// The wall-clock time at which the node started. Only planted bugs use it.
     started_at: WallTime,
-    /// The node's only source of randomness. It gives the same numbers on every platform for the same seed.
+    /// The node's only source of randomness. For a given seed, it generates the same numbers on every platform.
     rng: ChaCha8Rng,
     pub background: Background,
     pub retry_budget: RetryBudget,
@@ -86,8 +85,7 @@ pub(crate) struct Env {
 
 impl Env {
     pub fn new(config: NodeConfig, boot: Boot, now: Now) -> Self {
-        // Operation ids start at a random 63-bit number, so that a late reply to an earlier boot does not match an
-        // operation of this boot.
+        // Operation IDs start at a random 63-bit number, so that a late reply to an earlier boot matches no operation of this one.
         let mut rng = ChaCha8Rng::from_seed(boot.seed);
         let next_op = rng.next_u64() >> 1;
         let cluster = boot.cluster.clone().unwrap_or_else(|| Arc::new(initial_cluster(&config)));
@@ -127,8 +125,7 @@ impl Env {
         }
     }
 
-    /// Replaces the cluster's state by that of a new node, which can be merged with the state of any cluster. Only the
-    /// reports of this node about itself remain.
+    /// Replaces the cluster state with that of a joining node, which can be merged with the state of any cluster. Only what this node has reported about itself is kept.
     pub fn forget_assumed_founding(&mut self) {
         let own = self.cluster.members.get(&self.config.node).cloned().unwrap_or_default();
         let mut cluster = Cluster::new_node(&self.config.ring, self.config.n);
@@ -150,14 +147,13 @@ impl Env {
         seed
     }
 
-    /// Returns whether this node is the only member, although its configuration lists a node that it has never heard of. Its disk may
-    /// be from before the cluster grew.
+    /// Returns whether this node is the only member, although its configuration lists a node that it has never heard of. Its disk may predate the growth of the cluster.
     pub fn may_have_unknown_peers(&self) -> bool {
         self.cluster.active().eq([self.config.node])
             && self.config.founders.iter().any(|node| !self.cluster.members.contains_key(node))
     }
 
-    /// Returns whether this node cannot rely on `node`, because it is suspected or has left the cluster for ever.
+    /// Returns whether `node` is suspected, or has left the cluster permanently.
     pub fn is_unavailable(&self, node: NodeId) -> bool {
         self.liveness.is_suspected(node) || self.cluster.is_gone(node)
     }
@@ -169,11 +165,11 @@ impl Env {
     }
 }
 
-/// Returns the random 48-bit number from which this boot counts its actors. Another boot on an older copy of the store
-/// may have the same boot number. The random start keeps the actors of the two boots apart. In a version vector, the
-/// number takes seven bytes.
+/// Returns the random 48-bit number from which this boot numbers its actors. It takes seven bytes in a version vector.
+///
+/// A boot on a stale copy of the store may have the same boot count, so only the random start keeps their actors apart.
 pub(crate) fn first_mint(mut seed: [u8; 32]) -> u64 {
-    // Do not reuse the random numbers that `Env` draws from the same seed.
+    // Do not reuse the numbers that `Env` generates from the same seed.
     seed[31] ^= 1;
     ChaCha8Rng::from_seed(seed).next_u64() >> 16
 }
@@ -187,6 +183,7 @@ fn initial_cluster(config: &Config) -> Cluster {
     }
 }
 
+/// What a state machine needs to handle one input: the time, the shared state, and the outbox.
 pub(crate) struct Cx<'a> {
     pub now: Now,
     pub env: &'a mut Env,
@@ -203,7 +200,7 @@ impl Cx<'_> {
         self.now.monotonic
     }
 
-    /// Returns the time at which a request with this timeout ends.
+    /// Returns the deadline of a request with this timeout.
     pub fn expiry(&self, timeout: Duration) -> Instant {
         self.time() + timeout.min(self.longest_timeout())
     }
@@ -212,6 +209,7 @@ impl Cx<'_> {
         REQUEST_TIMEOUT_MAX.max(self.env.config.request_timeout)
     }
 
+    /// Returns whether this planted bug is enabled. Only tests enable one.
     pub fn has(&self, flaw: Flaw) -> bool {
         self.env.config.flaw == Some(flaw)
     }
@@ -221,20 +219,22 @@ impl Cx<'_> {
         OpId(self.env.next_op)
     }
 
-    /// Returns the id for a request to replicas. The replies go to `requester`.
+    /// Returns the ID for a request to replicas, whose replies are routed to `requester`.
     pub fn next_request(&mut self, requester: Requester) -> OpId {
         let op = self.next_op();
         self.env.peer_requests.add(op, requester);
         op
     }
 
-    /// Returns the oldest boot whose actors may keep counting. That is this boot, even after a clean stop: the disk may be a copy whose original has continued them, and after a rollback of all nodes nobody can tell.
+    /// Returns the oldest boot whose actors may issue more dots.
+    ///
+    /// That is this boot, even after a clean shutdown: the disk may be a copy whose original has continued those actors, and if all nodes were rolled back, nobody can tell.
     pub fn continuous_since(&self) -> u64 {
         let outlives = self.has(Flaw::ActorsOutliveStop) && self.startup.is_confirmed(self.env);
         if outlives { self.env.boot.continuous_since } else { self.env.boot.number }
     }
 
-    /// Returns a new actor, under which no node has ever counted.
+    /// Returns a new actor, under which no dot has ever been issued.
     pub fn mint_actor(&mut self) -> Actor {
         let node = self.me();
         if self.has(Flaw::AmnesiaReusesActor) {
@@ -251,8 +251,7 @@ impl Cx<'_> {
         self.with_spare_fallbacks(self.env.cluster.ring.preference_list(key.token(), n), key)
     }
 
-    /// Adds available members to `list` if it has too few fallbacks to replace all homes. The list of the ring is limited, and
-    /// contains only nodes that are a home of something.
+    /// Adds available members to `list` if it has too few fallbacks to replace all homes. The ring's list has a maximum length, and only contains nodes that are a home of some partition.
     fn with_spare_fallbacks(&self, list: PreferenceList, key: &Key) -> PreferenceList {
         let members = &self.env.cluster.members;
         let homes = list.homes().len();
@@ -265,14 +264,14 @@ impl Cx<'_> {
         let others = self.env.cluster.active().filter(|node| !list.nodes().contains(node));
         let mut spares: Vec<NodeId> =
             others.filter(|node| is_available(node) && self.may_be_fallback(*node)).collect();
-        // Puts and gets of one key try the same nodes first, and other keys try others.
+        // All requests for one key try the same nodes first, while different keys spread the load.
         let first = key.token().0.checked_rem(spares.len() as u64).unwrap_or(0);
         spares.rotate_left(first as usize);
         spares.truncate(PREFERENCE_LIST_MAX);
         list.with_fallbacks(&spares)
     }
 
-    /// Returns the nodes of `list` and all other possible fallbacks, beginning with the one from which a message has come last.
+    /// Returns the nodes of `list` and all other possible fallbacks, most recently heard from first.
     pub fn by_last_message(&self, list: &PreferenceList) -> Vec<NodeId> {
         let is_spare = |node: &NodeId| !list.nodes().contains(node) && self.may_be_fallback(*node);
         let mut nodes = list.nodes().to_vec();
@@ -281,8 +280,7 @@ impl Cx<'_> {
         nodes
     }
 
-    /// Returns whether `node` is an ordinary fallback for keys in whose preference list it is not. A leaving member is only a
-    /// last resort, because it could not finish.
+    /// Returns whether `node` may be a fallback for keys whose preference lists do not contain it. A leaving member is only a last resort, because hints would keep it from leaving.
     pub fn may_be_fallback(&self, node: NodeId) -> bool {
         self.env.cluster.status(node) == Some(MemberStatus::Member) && !self.has(Flaw::FallbacksEndWithList)
     }
@@ -311,7 +309,7 @@ impl Cx<'_> {
         EffectiveProps { n: props.n.min(self.env.cluster.homes_per_get()), ..props }
     }
 
-    /// The properties apply where a request does not set its own.
+    /// Returns the properties that apply to `key`, unless a request overrides them.
     pub fn effective_props(&self, key: &Key) -> EffectiveProps {
         self.env.cluster.effective_props(key, &self.env.config.effective_props())
     }
@@ -324,8 +322,7 @@ impl Cx<'_> {
         policy
     }
 
-    /// Returns the state that another node sent, unchanged, so that it can be merged. It must not be pruned here:
-    /// copies whose versions have different pasts cannot be compared.
+    /// Returns a state from another node unchanged, except under a planted bug. It must not be pruned here, because copies of a version with different causal histories cannot be compared.
     pub fn received(&self, siblings: Siblings) -> Siblings {
         if self.has(Flaw::PruneOnReceive) {
             return siblings.pruned(self.env.config.past_entries_max as usize);
@@ -337,7 +334,7 @@ impl Cx<'_> {
         self.env.rng.next_u64()
     }
 
-    // The function is inlined, because a call would copy the message once more.
+    // Inlined, because a call would copy the message once more.
     #[inline(always)]
     pub fn send(&mut self, to: NodeId, message: Message) {
         debug_assert_ne!(to, self.me(), "a node sends a message to itself: {message:?}");
@@ -352,7 +349,7 @@ impl Cx<'_> {
         self.out.push(Output::Send { to, message });
     }
 
-    /// Asks `to` to store `siblings` durably. `to` must also store a hint for `hint_home`, if there is one.
+    /// Asks `to` to store `siblings` durably, with a hint for `hint_home` if there is one.
     pub fn send_write(
         &mut self,
         to: NodeId,
@@ -432,19 +429,18 @@ impl Cx<'_> {
         self.env.pending_storage.in_flight() < self.env.config.storage_inflight_max as usize
     }
 
-    /// Returns whether this node may take another write of any size. If the disk is slower than the other homes, no
-    /// client waits for it, and the writes that wait for it would use up the memory.
+    /// Returns whether this node may accept another write of any size. If its disk is slower than those of the other homes, no client waits for it, so without a limit the queued writes would exhaust the memory.
     pub fn storage_has_room_for_values(&self) -> bool {
         self.storage_has_room() && self.env.pending_storage.value_bytes() < WAITING_VALUE_BYTES_MAX
     }
 
-    /// Returns whether the store hangs. One that is only slow does not, because puts would then wander from node to node.
+    /// Returns whether the store hangs. A store that is merely slow does not count, or puts would bounce from node to node.
     pub fn storage_is_stalled(&self) -> bool {
         let stall_time = 4 * self.env.config.forward_timeout;
         self.env.pending_storage.busy_since().is_some_and(|since| self.time().since(since) >= stall_time)
     }
 
-    /// Returns whether this node must refuse even the puts that no other node coordinates.
+    /// Returns whether this node must reject even the puts that no other node accepts.
     pub fn storage_is_far_behind(&self) -> bool {
         self.env.pending_storage.value_bytes() >= PUT_VALUE_BYTES_MAX
     }
@@ -464,7 +460,7 @@ impl Cx<'_> {
         may
     }
 
-    /// Records that a request has arrived for which a client probably waits.
+    /// Records the arrival of a request that a client is probably waiting for.
     pub fn foreground_request(&mut self) {
         self.env.background.note_request(self.now.monotonic);
     }
@@ -483,36 +479,34 @@ impl Cx<'_> {
         self.report_throttle_change();
     }
 
-    /// Records that `node` has not replied to a foreground request that was sent at `sent_at`. If `node` is suspected,
-    /// it is not busy but unavailable. That is no reason to throttle background work for other nodes.
+    /// Records that `node` has not replied to a foreground request that was sent at `sent_at`. A suspected node is down rather than busy, so it is no reason to throttle background work.
     pub fn foreground_silence(&mut self, node: NodeId, sent_at: Instant) {
         if !self.env.liveness.is_suspected(node) {
             self.foreground_failure(sent_at);
         }
     }
 
-    /// Admits background work that counts for `cost` records and cannot be divided. The function returns the time at
-    /// which it may start, which can be now. The caller does not ask again.
+    /// Reserves the budget for indivisible background work worth `cost` records. Returns when the work may start, which can be now.
     pub fn background(&mut self, cost: u32) -> Instant {
         let admission = self.env.background.admit(self.now.monotonic, cost, cost);
         self.report_throttle_change();
         admission.at
     }
 
-    /// Admits the step after `last`, with at least one and at most `most` records, now or later. The caller does not ask again.
+    /// Reserves the budget for the step after `last`, of at least one and at most `most` records. The step may start now or later.
     pub fn background_step(&mut self, most: u32, last: &mut Option<LastStep>) -> Admission {
         let admission = self.env.background.admit_step(self.now.monotonic, most, last);
         self.report_throttle_change();
         admission
     }
 
-    /// Charges the budget for `records` that were not admitted before.
+    /// Charges the budget for `records` that were processed without a reservation.
     pub fn background_done(&mut self, records: usize) {
         self.env.background.charge(self.now.monotonic, u32::try_from(records).unwrap_or(u32::MAX));
         self.report_throttle_change();
     }
 
-    /// Charges the budget for the size of a record that was admitted before its size was known.
+    /// Charges the budget for the size of a record, which was not known at its reservation.
     pub fn background_bytes(&mut self, bytes: u64) {
         self.background_done(surcharge(bytes) as usize);
     }
@@ -535,7 +529,7 @@ impl Cx<'_> {
         self.env.deadlines.disarm(at, timer);
     }
 
-    /// Arms `timer` for the time `at`, instead of the time `armed`.
+    /// Moves `timer` from the time `armed` to `at`.
     pub fn rearm(&mut self, armed: &mut Option<Instant>, at: Instant, timer: Timer) {
         if let Some(before) = armed.replace(at) {
             self.disarm(before, timer);
@@ -559,7 +553,7 @@ impl Cx<'_> {
         }
     }
 
-    /// Ends the suspicion of `node`, because this node or another member has received a message from it.
+    /// Stops suspecting `node`, because this node or another member has heard from it.
     pub fn end_suspicion(&mut self, node: NodeId) {
         if self.env.liveness.heard(node, self.time()) {
             self.event(Event::Alive { node });

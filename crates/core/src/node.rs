@@ -1,6 +1,6 @@
 //! [`Node`] owns the state machines, and passes each input to the one that handles it.
 //!
-//! A client's request enters in [`clients`], and continues in the [coordinator](crate::coordinator). The messages that this sends to other nodes, and their replies, arrive in [`replicas`]. The results of the local disk arrive in [`storage`].
+//! A client's request enters in [`clients`], and continues in the [coordinator](crate::coordinator). Its messages to other nodes, and their replies, arrive in [`replicas`]. The results from the local disk arrive in [`storage`].
 
 mod admin;
 mod admission;
@@ -39,7 +39,7 @@ use crate::ring::RingVersion;
 use crate::startup::{Rescue, Startup};
 use crate::time::{Instant, Now};
 
-/// A node of the ring, as a state machine without I/O. The crate's documentation describes its contract.
+/// One node of a cluster, as a state machine without I/O. The crate's documentation describes its contract.
 #[derive(Debug)]
 pub struct Node {
     env: Env,

@@ -107,7 +107,7 @@ pub(crate) struct Startup {
 }
 
 impl Startup {
-    /// Takes what belongs to this state machine out of the saved cluster state in `boot`.
+    /// Creates the state machine, and removes its entries from the saved cluster state in `boot`.
     pub fn new(config: &Config, boot: &mut Boot, now: Now) -> Self {
         // Without a saved state, the store counts as one that has lost data, and the node recovers from its peers.
         boot.cluster.take_if(|saved| saved.is_only_assumed());

@@ -1,10 +1,8 @@
-//! Defines the versions of one key, and the functions that decide which versions survive.
+//! The versions of one key, and the rules that decide which of them survive.
 //!
-//! Each version has a [`Dot`] and a causal past. The past is the paper's vector clock, and with the dot it is a dotted
-//! version vector. A version is dropped only
-//! because the past of another version *contains its dot*, and a past contains only what the writer's [`Context`]
-//! contained. Clocks decide only in buckets whose [`Policy`] is last-write-wins, or shows one value. Such buckets lose
-//! writes.
+//! Each [`Version`] has a [`Dot`], which identifies its write, and a causal history, which is the Dynamo paper's vector clock. Together they form a dotted version vector. A version is dropped only when the history of another version *contains its dot*, and a history contains only what was in the writer's [`Context`]. Concurrent versions survive as [`Siblings`].
+//!
+//! Timestamps decide only in buckets whose [`Policy`] is last-write-wins, or shows one value. Such buckets lose writes.
 
 mod attempts;
 mod context;

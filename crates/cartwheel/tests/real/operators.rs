@@ -34,7 +34,7 @@ fn refused_commands_print_one_line_with_a_solution() {
     );
     assert_refused(node.cluster_command(&["join", "n2"]), 1, "n2 is member; it must be joining");
     assert_refused(node.cluster_command(&["set", "n2"]), 2, "nothing to set; specify --weight, --zone or both");
-    assert_refused(node.cluster_command(&["commit"]), 1, "nothing is prepared");
+    assert_refused(node.cluster_command(&["commit"]), 1, "nothing is staged");
     let nobody = free_address().to_string();
     let output = cartwheel().args(["cluster", "status", "--node", &nobody]).output().expect("the binary");
     assert_refused(output, 1, "cannot connect");
@@ -83,7 +83,7 @@ fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_c
     let output = node.cluster_command_output(&["leave", "n2"]);
     assert!(
         output
-            .contains("these changes cannot be committed: 2 members would be left; allowed: at least 3 (n)"),
+            .contains("these changes cannot be committed: 2 members would be left, but n is 3"),
         "{output}"
     );
     let staged = || node.get_page::<ClusterReport>("cluster").staged;

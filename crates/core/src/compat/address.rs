@@ -1,6 +1,6 @@
 //! Encodes a member's [`Capabilities`] as comma-separated fields after its address.
 //!
-//! Earlier releases store and gossip an address unchanged. They would drop a new field of the cluster's state, and nodes of two releases would never agree on that state.
+//! Earlier releases store and gossip an address unchanged. They would drop a new field of the cluster state, so nodes of two releases would never agree on that state.
 
 use alloc::vec::Vec;
 
@@ -43,7 +43,7 @@ fn bit(feature: Feature) -> u32 {
 }
 
 impl Contact {
-    /// Returns this contact, which must not announce anything yet, with `capabilities`.
+    /// Returns this contact with `capabilities` appended. It must not contain any yet.
     pub(crate) fn announcing(&self, capabilities: Capabilities) -> Self {
         let mut fields = Vec::from_iter(Some(self.address.as_str()).filter(|address| !address.is_empty()));
         fields.extend(

@@ -15,13 +15,13 @@ impl RequestHash {
     }
 }
 
-/// The fact that a request was retried.
+/// A retry of a request, as recorded in a causal history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt {
     pub request: RequestHash,
     /// The number of earlier attempts.
     pub number: u64,
-    /// Rises with each new attempt on the key, so that the oldest can be pruned. 0 until a coordinator has assigned it.
+    /// Increases with each new attempt on the key, so that the oldest can be pruned. 0 until a coordinator has assigned it.
     pub serial: u64,
 }
 
@@ -47,7 +47,7 @@ impl<'a> Attempts<'a> {
 }
 
 impl VersionVector {
-    /// Returns the entries that stand for retried requests instead of actors, oldest first.
+    /// Returns the entries that represent retried requests instead of actors, oldest first.
     #[inline]
     pub fn attempt_entries(&self) -> &[Dot] {
         let is_attempt = |dot: &&Dot| dot.actor.node == NodeId(0) && dot.actor.store == StoreId(0);

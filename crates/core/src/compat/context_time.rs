@@ -1,16 +1,16 @@
 //! Encodes a time in a [`Context`], because a [`Write`] and a forwarded put have no field for it.
 //!
-//! A context normally contains the time of the latest version that its client has read. Here it is one microsecond before the time that it carries. [`Context::write_time`] leaves a gap of two, so a write that comes straight from its client never looks forwarded.
+//! A context normally contains the time of the latest version that its client has read. Here, that field is set to one microsecond before the encoded time. [`Context::write_time`] leaves a gap of two, so a write that comes straight from its client never looks forwarded.
 
 use crate::replica::Write;
 use crate::time::WallTime;
 use crate::version::Context;
 
-/// The time that a write got on the node that forwarded it. A forwarded write that arrives late must not become a later write.
+/// The timestamp that a write got on the node that forwarded it. The write keeps it, so that a delay does not make it look newer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForwardedTime(pub WallTime);
 
-/// The time as of which stored values expire, before a data type is changed.
+/// The time up to which stored values expire before a data type operation is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpiryCutoff(pub WallTime);
 
@@ -32,7 +32,7 @@ impl Context {
         encode(self, time.0)
     }
 
-    /// Returns `None` if an older release has forwarded the write.
+    /// Returns `None` if an earlier release forwarded the write.
     pub(crate) fn forwarded_time(&self) -> Option<ForwardedTime> {
         decode(self).map(ForwardedTime)
     }
@@ -43,7 +43,7 @@ impl Write {
         decode(&self.context) == Some(self.written_at)
     }
 
-    /// Only for the change of a data type, which has no other use for the time of its context.
+    /// Only for data type operations, which do not otherwise use the time in their context.
     pub(crate) fn with_expiry_cutoff(&self, cutoff: ExpiryCutoff) -> Self {
         Self { context: encode(&self.context, cutoff.0.max(TIME_MIN)), ..self.clone() }
     }

@@ -1,8 +1,6 @@
-//! Defines the names of public items in earlier releases, so that programs for these releases still compile. New code
-//! uses the present names.
+//! The names that public items had in earlier releases, so that existing programs still compile.
 //!
-//! Rename a tuple struct or an enum with `pub use`, because a type alias supports neither the constructor nor
-//! `use Enum::Variant`. The compiler does not warn about the use of such a name.
+//! Rename a tuple struct or an enum with `pub use`, because a type alias supports neither the constructor nor `use Enum::Variant`. The compiler does not warn when such a name is used.
 
 use alloc::vec::Vec;
 
@@ -85,7 +83,7 @@ pub use crate::datatype::RemovalTarget as Removed;
 #[deprecated(note = "renamed to `MetadataValue`")]
 pub use crate::membership::MetadataValue as Opaque;
 
-/// Returns an owner for each partition, which is the first of its homes. `before` contains the present owners.
+/// Returns the owner of each partition, which is the first of its homes. `before` contains the current owners.
 #[deprecated(note = "`claim_homes` returns all homes of each partition")]
 pub fn claim(before: &[NodeId], claimants: &[Claimant], partitions: u32, n: u8) -> Vec<NodeId> {
     let homes = claim_homes(before, claimants, partitions, n);

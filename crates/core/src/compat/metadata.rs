@@ -19,12 +19,12 @@ const BOOT_LOG_PREFIX: [u8; 8] = *b"cluster@";
 /// Followed by the ID of a member.
 const STAYS_PREFIX: [u8; 8] = *b"cluster=";
 
-/// The writer of entries that must come out the same on every node.
+/// The writer of entries that must be identical on every node.
 const ANY_NODE: NodeId = NodeId(0);
-/// As the writer of [`UNREPLICATED_BOOTS_ENTRY`], stands for [`UnreplicatedBoots::are_shared`].
+/// As the writer of [`UNREPLICATED_BOOTS_ENTRY`], encodes [`UnreplicatedBoots::are_shared`].
 const SHARED: NodeId = NodeId(1);
 
-/// A number that only rises. It is encoded as the count of its entry, of which a merge keeps the higher.
+/// A number that only increases. It is encoded as the count of its entry, because a merge keeps the higher count.
 #[derive(Clone, Copy, Debug)]
 pub enum Watermark {
     /// The highest fence under which tombstones were reaped.
@@ -119,7 +119,7 @@ impl Cluster {
         self.metadata.entry(name.into()).or_default().merge(&Register { count, ..Register::default() });
     }
 
-    /// Returns whether a bucket was created twice, with different `n_val`. An empty name stands for the bucket type.
+    /// Returns whether a bucket was created twice, with different values of `n_val`. An empty `bucket` means the bucket type.
     pub(crate) fn had_competing_homes(&self, bucket_type: &[u8], bucket: &[u8]) -> bool {
         self.metadata.contains_key(&competing_homes_name(bucket_type, bucket)[..])
     }

@@ -1,12 +1,11 @@
-//! The node as programs drive it.
+//! The public interface of a node.
 
 use super::Frozen;
 use super::boundary::{Input, NodeInput, Outbox, Output};
 use crate::time::{Instant, Now};
 use crate::{Boot, Config, NodeConfig, Status, internal};
 
-/// A node of the ring, as a state machine without I/O. The documentation of the crate explains it in detail. In short,
-/// use it as follows:
+/// One node of a cluster, as a state machine without I/O. The [crate documentation](crate) has the details. In short:
 ///
 /// - Open the store, create the node with [`Node::start`], and carry out the outputs in the outbox.
 /// - Pass every client request, peer message and storage completion to [`Node::handle`].
@@ -24,7 +23,7 @@ use crate::{Boot, Config, NodeConfig, Status, internal};
 /// let mut out = Outbox::new();
 /// let mut node = Node::start(config.into(), boot, now, &mut out);
 ///
-/// // The driver has no input, so it lets the time pass. The node then asks for its peers.
+/// // With no other input, time passes until the first timeout. The node then contacts its peers.
 /// now.monotonic = node.next_timeout().expect("a node always has work");
 /// node.handle(now, Input::Timeout, &mut out);
 /// assert!(out.drain().any(|output| matches!(output, Output::Send { .. })));
@@ -58,12 +57,12 @@ impl Node {
         Self::start(NodeConfig::of_former_driver(config), boot, now, out)
     }
 
-    /// Calls [`Node::handle_input`] with one of the inputs that every driver has.
+    /// Calls [`Node::handle_input`] with an [`Input`].
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
         self.handle_input(now, input.into(), out);
     }
 
-    /// Handles one input that has arrived at `now`, and adds the resulting outputs to `out`. This is the only way to change a node.
+    /// Handles one input that arrived at `now`, and adds the resulting outputs to `out`. This is the only way to change a node.
     pub fn handle_input(&mut self, now: Now, input: NodeInput, out: &mut Outbox) {
         self.node.handle(now, input.into_open(), &mut self.outbox);
         self.pass_outputs_on(out);
@@ -79,18 +78,18 @@ impl Node {
         self.node.status()
     }
 
-    /// Checks what must be true between two inputs. Simulators and tests call this after each [`Node::handle`].
+    /// Checks the invariants that must hold between two inputs. Simulators and tests call this after each [`Node::handle`].
     ///
     /// # Panics
     ///
-    /// Panics if the state is inconsistent. It assumes that peers follow the protocol, so a production node must not call it.
+    /// Panics if the state is inconsistent. The checks assume that peers follow the protocol, so do not call this in production.
     pub fn check_invariants(&self) {
         self.node.check_invariants();
     }
 
     fn pass_outputs_on(&mut self, out: &mut Outbox) {
         for output in self.outbox.drain() {
-            // A newer message is lost, as it is at a peer of an older release.
+            // A newer kind of message is dropped, as a peer on an earlier release would drop it.
             let may_be_lost = matches!(output, internal::Output::Send { .. } | internal::Output::Event(_));
             match Output::from_open(output) {
                 Some(output) => out.0.push(output),

@@ -20,9 +20,9 @@ use crate::version::{Actor, Digest, Dot, Expiry, Policy, Siblings};
 pub struct Record {
     /// The state of the key. This is the only part that the node sends to other nodes.
     pub siblings: Siblings,
-    /// The last dot that this store issued for the key, or a [stamp](Self::is_stamped) that contains it.
+    /// The last dot that this store issued for the key, or a [retention timestamp](Self::is_stamped) that encodes it.
     pub last_dot: Option<Dot>,
-    /// The homes that still miss the state of this record, sorted and without duplicates.
+    /// The homes that still lack the state of this record, sorted and without duplicates.
     pub hints: Vec<NodeId>,
 }
 
@@ -38,7 +38,7 @@ impl Record {
         due.map_or_else(|| self.siblings.next_expiry(), Expiry)
     }
 
-    /// Returns whether the tombstones of this record stay only for the sake of old copies of disks.
+    /// Returns whether the tombstones of this record have a retention timestamp, and are only kept in case a node restarts on a stale disk.
     pub fn is_stamped(&self) -> bool {
         self.clone().into_open().is_stamped()
     }
@@ -58,7 +58,7 @@ impl Record {
 pub struct Change {
     /// The state of the key after the update.
     pub siblings: Siblings,
-    /// The dot that `Coordinate` issued, now or earlier for the same request.
+    /// The dot that [`Update::Coordinate`] issued, now or for an earlier attempt of the same request.
     pub dot: Option<Dot>,
     /// The homes that got a new hint.
     pub newly_owed: Vec<NodeId>,
@@ -84,9 +84,17 @@ impl Frozen for Change {
 }
 
 frozen_enum! {
-    /// A change to one record. A store need not look inside: it calls [`Update::apply`].
+    /// A change to one record. A store does not need to inspect it, but only calls [`Update::apply`].
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
     pub enum Update for internal::Update {
+        /// Issues a dot for a client's `write`, and adds the new version to the record under `policy`.
+        ///
+        /// - `made`: the dot that was issued for an earlier attempt of the request. If the record contains it, even if only in a causal history, no second dot is issued.
+        /// - `mint`: the actor to use if the record has none that may continue.
+        /// - `continuous_since`: the first boot of this store whose actors may continue.
+        /// - `past_entries_max`: the length to which the causal history is pruned.
+        /// - `owed`: the home to store a hint for, if this node is a fallback.
+        /// - `flaw`: a planted bug, which only tests set.
         Coordinate {
             write: Arc<Write>,
             made: Option<Dot>,
@@ -97,15 +105,23 @@ frozen_enum! {
             policy: Policy,
             flaw: Option<Flaw>,
         },
+        /// Merges `siblings` from another node into the record under `policy`. Adds a hint for the home `owed`, if there is one.
         Merge { siblings: Siblings, owed: Option<NodeId>, policy: Policy },
+        /// Adds a hint for `home` to an existing record.
         Owe { home: NodeId },
+        /// Replaces the hint for `home`, which is no longer a home of the key, with hints for the nodes in `to`.
         Redirect { home: NodeId, to: Vec<NodeId> },
+        /// Changes nothing. Once it is durable, all earlier updates are too.
         Confirm,
+        /// Deletes the record, if its state still has the digest `held` and it has no hints.
         Drop { held: Digest },
+        /// Deletes the hint for `home`, if the state still has the digest `delivered`. `settled` decides whether the record outlives its last hint.
         Settle { home: NodeId, delivered: Digest, settled: LastHintAction },
-        /// The only update that a store applies to a record that fails its checksum. It treats the record as missing.
+        /// Rebuilds a damaged record from `siblings`, the state of the other homes, merging under `policy`. This is the only update that a store applies to a record that fails its checksum, which it then treats as missing.
         Salvage { siblings: Siblings, policy: Policy },
+        /// Applies the update `coordinate`, unless the siblings would grow beyond `siblings_bytes_max` or [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max` limits the resulting value instead.
         CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> as frozen },
+        /// Replaces the values that have expired at `now` with tombstones, under `policy`. Also makes retained tombstones reapable again.
         Expire { now: WallTime, policy: Policy },
     }
     after_opening = |update| from_merge(&update).unwrap_or(update);
@@ -117,14 +133,16 @@ frozen_enum! {
 }
 
 impl Update {
-    /// Applies this update to the `stored` record. Returns the new record, or `None` if the store must delete it, and the change to
-    /// report to the core. After an error, the store keeps the record as it is.
+    /// Applies this update to the `stored` record.
+    ///
+    /// Returns the new record, or `None` if the store must delete it, and the change to report to the core. After an error, the store leaves the record unchanged.
     pub fn apply(&self, stored: Option<&Record>) -> Result<(Option<Record>, Change), UpdateError> {
         let stored = stored.cloned().map(Record::into_open);
         let (record, change) = self.clone().into_open().apply(stored.as_ref())?;
         Ok((record.map(Record::of), Change::of(change)))
     }
 
+    /// Returns the total size of the values in this update, in bytes.
     pub fn value_bytes(&self) -> u64 {
         self.clone().into_open().value_bytes()
     }
@@ -138,7 +156,7 @@ impl Update {
         }
     }
 
-    /// Returns whether this update only notes how long a tombstone has to wait. It has the form of a merge, but merges nothing.
+    /// Returns whether this update only sets the retention timestamp of a tombstone. Such an update looks like a merge, but merges nothing.
     pub fn is_stamp(&self) -> bool {
         matches!(self.clone().into_open(), internal::Update::Stamp { .. })
     }

@@ -5,7 +5,7 @@ use crate::internal::Message;
 use crate::membership::Cluster;
 use crate::message::ReplicaMessage;
 
-/// Returns the `owed` field for the writes that `sender` rescues.
+/// Returns the `owed` field for the rescued writes of `sender`.
 pub fn mark(cluster: &Cluster, sender: NodeId) -> Option<NodeId> {
     cluster.is_gone(sender).then_some(sender)
 }

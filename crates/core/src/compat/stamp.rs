@@ -7,14 +7,14 @@ use crate::internal::{Record, Stamp, Update};
 use crate::time::WallTime;
 use crate::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 
-/// No member has this id.
+/// No member has this ID.
 const NO_NODE: NodeId = NodeId(0);
-/// The counter of a stamp's dot is this number, less the beginning of the wait if that is known.
+/// The counter of a stamp's dot is this number, minus the start of the retention if that is known.
 const COUNTER: u64 = Dot::COUNTER_MAX;
-/// Neither a time nor the counter of a real dot gets this far.
+/// Neither a time nor the counter of a real dot gets this large.
 const SINCE_MAX: u64 = COUNTER / 2;
 
-/// Returns the one dot that released formats have for the dot or the stamp of a change.
+/// Encodes the dot or the stamp of a change in the single dot that released formats have for it.
 #[inline]
 pub fn join_dot_and_stamp(dot: Option<Dot>, stamp: Option<Stamp>) -> Option<Dot> {
     stamp.map(to_dot).or(dot)
@@ -27,10 +27,9 @@ pub fn split_dot_and_stamp(joined: Option<Dot>) -> (Option<Dot>, Option<Stamp>) 
     (joined.filter(|_| stamp.is_none()), stamp)
 }
 
-/// Returns the one dot that the released record has for both the last dot and the stamp of `record`.
+/// Encodes both the last dot and the stamp of `record` in the single dot that the released record has.
 ///
-/// The siblings imply the state of a current stamp, so its place holds the position of the last dot in their context. A dot
-/// that is not there could not be continued anyway.
+/// The `state` of a current stamp follows from the siblings, so that field holds the position of the last dot in their context instead. A dot that is not in the context could not be continued anyway.
 pub fn join_in_record(record: &Record) -> Option<Dot> {
     let Some(mut stamp) = record.current_stamp() else { return record.last_dot };
     if stamp.since.is_some() {
@@ -72,7 +71,7 @@ fn to_dot(stamp: Stamp) -> Dot {
     }
 }
 
-/// Returns the merge that stands for an [`Update::Stamp`]: the stamp is the dot of its only version.
+/// Encodes an [`Update::Stamp`] as a merge. The stamp is the dot of its only version.
 pub fn to_merge(stamp: Stamp, valid_from: u64) -> Update {
     let carrier = Version {
         dot: to_dot(stamp),

@@ -1,16 +1,10 @@
-//! Defines puts that begin with a get: conditional ones (Riak's `if_none_match` and `if_not_modified`), and changes of data types
-//! at a node that may be behind.
+//! Puts that start with a get: conditional puts (Riak's `if_none_match` and `if_not_modified`), and data type operations on a node that may be behind.
 //!
-//! The coordinator first runs a get. If the result meets the condition, it runs the put. This is not atomic: if two
-//! clients send such puts at the same time, both may meet their condition. Their writes then become siblings, like all
-//! concurrent writes.
+//! A conditional put is applied if the result of the get meets its condition. This is not atomic: two clients can both meet their condition at the same time. Their writes then become siblings, like any concurrent writes.
 //!
-//! When a client repeats a put because it did not get the response, its own write may already be there. The condition
-//! was met at that time, so it is not checked again. This applies if the coordinator remembers the request, or if the
-//! get finds the version that it wrote.
+//! A client that retries a conditional put may find its own write. The condition was met when that write was applied, so it is not checked again if the coordinator remembers the request, or the get finds its version.
 //!
-//! Before a change, the coordinator adds what the get finds to its own record. It does so if it has no [lease](super::leases), and
-//! before it tells a client that the element to remove does not exist.
+//! For a data type operation, the coordinator merges the result of the get into its own record. It does so if it has no [lease](super::leases), and before it tells a client that the element to remove does not exist.
 
 use super::Caller;
 use crate::boundary::{Answer, Condition, UnmetCondition};
@@ -22,16 +16,17 @@ pub(crate) struct ConditionalPut {
     pub caller: Caller,
     pub purpose: ReadPurpose,
     pub put: PutRequest,
-    /// This is true if the get has found a version that an earlier attempt of the same request wrote.
+    /// Whether the get found a version that an earlier attempt of the same request wrote.
     pub is_applied: bool,
 }
 
+/// Why a put reads its key first.
 #[derive(Clone, Debug)]
 pub(crate) enum ReadPurpose {
     Condition(Condition),
-    /// The local data type has refused the change, which fails if the get does.
+    /// The local copy of a data type rejected the operation. The put fails if the get does.
     Refused,
-    /// The node may be behind. The change goes on if the get fails.
+    /// This node may be behind. The put continues even if the get fails.
     CatchUp,
 }
 
@@ -42,6 +37,7 @@ impl ConditionalPut {
 }
 
 impl Condition {
+    /// Returns why the result of a get violates this condition, or `None` if it meets it.
     pub fn unmet(&self, read: &Answer) -> Option<UnmetCondition> {
         let state = &read.siblings;
         match self {

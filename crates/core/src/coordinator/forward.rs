@@ -1,18 +1,13 @@
 //! Forwards a put to a coordinator in the preference list of its key (section 4.5 of the Dynamo paper).
 //!
-//! A message can arrive however late, so a node that was asked and did not reply may still act. If it executed the put
-//! then, the write would exist under two dots, and the second one would outlive a delete of the first. Therefore a forward has
-//! two steps:
+//! A message can be delayed indefinitely, so a node that did not reply may still act on it. If it applied the put then, the write would exist under two dots, and the second would survive a delete of the first. So forwarding has two steps:
 //!
-//! 1. This node *offers* the put to one candidate after the other, until one is ready. An offer changes nothing
-//!    ([`offers`](super::offers)). This node is a candidate itself, so no put is refused for lack of a coordinator.
-//! 2. It lets that one *proceed*. From then on, no other node gets the put, unless the coordinator reports that it has done
-//!    nothing.
+//! 1. This node *offers* the put to one candidate after another, until one is ready. An [offer](super::offers) has no side effects. This node is a candidate too, so no put fails for lack of a coordinator.
+//! 2. It lets that candidate *proceed*. From then on, no other node gets the put, unless the coordinator reports that it has not applied it.
 //!
-//! If the coordinator falls silent, this node looks for the write on the homes, and finishes the put under the dot that it has
-//! there. If no home has the write, its outcome is unknown, and the client gets a timeout.
+//! If the coordinator stops replying, this node looks for the write on the homes, and finishes the put under the dot that it finds there. If no home has the write, the outcome is unknown, and the client gets a timeout.
 //!
-//! A node of an earlier release executes an offered put at once.
+//! A node on an earlier release applies an offered put immediately.
 
 mod planted_bugs;
 
@@ -49,12 +44,12 @@ struct ForwardedPut {
     put: PutRequest,
     /// The nodes to ask next, in reverse order.
     candidates: Vec<NodeId>,
-    /// The nodes that have an offer, and have not answered it. The last one got it last.
+    /// The nodes that have not answered their offers, most recent offer last.
     undecided: Vec<NodeId>,
-    /// The only node that may execute the put.
+    /// The only node that may apply the put.
     coordinator: Option<Coordinator>,
     started_at: Instant,
-    /// The time of the last offer, or of the last question to the coordinator.
+    /// When the last offer was sent, or the coordinator was last polled.
     sent_at: Instant,
     timer_at: Instant,
 }
@@ -62,22 +57,22 @@ struct ForwardedPut {
 #[derive(Debug)]
 struct Coordinator {
     node: NodeId,
-    /// `None`: the node runs an earlier release, and has begun without waiting for permission.
+    /// `None` if the node runs an earlier release, and started without waiting for permission.
     ticket: Option<OpId>,
-    /// The last time at which the node was known to work on the put.
+    /// When the node was last known to be working on the put.
     working_at: Instant,
-    /// This is true if the node has said that it does not work on the put any more.
+    /// Whether the node has reported that it is no longer working on the put.
     has_ended: bool,
-    /// The dot that the node has issued, if it has named one.
+    /// The dot that the node issued, if it has reported one.
     dot: Option<Dot>,
-    /// The homes that have answered a search without the write.
+    /// The homes that replied to a search, and do not have the write.
     searched: Vec<NodeId>,
 }
 
 /// A put that this node must coordinate itself, because it is the next candidate.
 pub(crate) type ReturnedPut = Option<(Caller, PutRequest)>;
 
-/// A put whose coordinator has not responded, with a state that contains its write, and the dot of that write.
+/// A put whose coordinator did not reply, with a state that contains its write, and the dot of that write.
 pub(crate) type OrphanedPut = Option<(Caller, PutRequest, Siblings, Dot)>;
 
 impl ForwardedPuts {
@@ -89,7 +84,7 @@ impl ForwardedPuts {
         self.running.len()
     }
 
-    /// A forward may have read a state of its key, and may send that to other nodes.
+    /// Returns whether a put of `key` is being forwarded. It may have read a state of the key, and may send that to other nodes.
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.values().any(|forward| forward.put.key == *key)
     }
@@ -110,8 +105,7 @@ impl ForwardedPuts {
         let _never_returned = self.forward_to(cx, candidates, caller, put);
     }
 
-    /// Forwards the put to another node, because the disk of this node is behind. The put returns if no available node takes
-    /// it, because the disk may only be slow.
+    /// Forwards the put to another node, because this node's disk has a backlog. The disk may only be slow, so the put comes back if no available node accepts it.
     pub fn start_elsewhere_first(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) -> ReturnedPut {
         let mut candidates = candidates(cx, &put);
         candidates.retain(|node| *node != cx.me() && !cx.env.is_unavailable(*node));
@@ -143,7 +137,7 @@ impl ForwardedPuts {
         self.try_next(cx, op)
     }
 
-    /// Lets the first node that is ready proceed, and tells all others to forget their offers.
+    /// Lets the first node that is ready proceed, and withdraws the offers to all others.
     pub fn on_ready(&mut self, cx: &mut Cx, from: NodeId, op: OpId, ticket: OpId) {
         match self.running.get_mut(&op).map(Box::as_mut) {
             Some(forward) if forward.coordinator.is_none() && forward.undecided.contains(&from) => {
@@ -156,7 +150,7 @@ impl ForwardedPuts {
         }
     }
 
-    /// Records that `from` works on the put.
+    /// Records that `from` is working on the put.
     pub fn on_accepted(&mut self, cx: &mut Cx, from: NodeId, op: OpId) {
         let Some(forward) = self.running.get_mut(&op) else { return };
         match &mut forward.coordinator {
@@ -166,10 +160,10 @@ impl ForwardedPuts {
         }
     }
 
-    /// Waits for `from`, because the offer, the reply or a state for the homes is on its way.
+    /// Keeps waiting for `from`, because the offer, the reply or a state for the homes is still being transferred.
     pub fn on_in_transit(&mut self, cx: &mut Cx, from: NodeId, op: OpId) {
         let Some(forward) = self.running.get_mut(&op) else { return };
-        // Searches repeat, so their replies would keep a put alive that nobody works on.
+        // Searches are repeated, so their replies would keep a put alive that nobody is working on.
         if forward.coordinator.as_ref().is_some_and(|chosen| chosen.searched.contains(&from)) {
             return;
         }
@@ -184,12 +178,12 @@ impl ForwardedPuts {
         }
     }
 
-    /// Handles a node that does not take an offer. If the put itself is at fault, the next node would not take it either.
+    /// Handles a declined offer. If the put itself is invalid, it fails, because the next node would decline it too.
     pub fn on_declined(&mut self, cx: &mut Cx, from: NodeId, op: OpId, error: ClientError) -> ReturnedPut {
         let forward = self.running.get_mut(&op).filter(|forward| forward.coordinator.is_none())?;
-        let at = forward.undecided.iter().position(|node| *node == from)?;
-        forward.undecided.remove(at);
-        let was_asked_last = at == forward.undecided.len();
+        let index = forward.undecided.iter().position(|node| *node == from)?;
+        forward.undecided.remove(index);
+        let was_asked_last = index == forward.undecided.len();
         if !is_about_node(&error) || (forward.candidates.is_empty() && forward.undecided.is_empty()) {
             self.fail(cx, op, error);
             return None;
@@ -197,7 +191,7 @@ impl ForwardedPuts {
         if was_asked_last { self.try_next(cx, op) } else { None }
     }
 
-    /// Handles the result of a coordinator. One that could not begin has done nothing, so the next candidate gets the put.
+    /// Handles the coordinator's result. One that could not start has applied nothing, so the next candidate gets the put.
     pub fn on_reply(
         &mut self,
         cx: &mut Cx,
@@ -218,7 +212,7 @@ impl ForwardedPuts {
                 forward.undecided.push(from);
                 self.on_declined(cx, from, op, error)
             }
-            // A node of an earlier release declines with a reply.
+            // A node on an earlier release declines with an ordinary reply.
             Err(error) => self.on_declined(cx, from, op, error),
         }
     }
@@ -283,7 +277,7 @@ impl ForwardedPuts {
             Some(next) if next == cx.me() => {
                 let ForwardedPut { caller, mut put, undecided, .. } = self.end(cx, op)?;
                 if put.may_be_applied || !undecided.is_empty() {
-                    // The put has waited, and later ones may have overtaken it. So the write keeps its time.
+                    // The put has waited, and later ones may have overtaken it, so the write keeps its timestamp.
                     let write = Arc::make_mut(&mut put.write);
                     write.context = write.context.with_forwarded_time(ForwardedTime(write.written_at));
                 }
@@ -364,7 +358,7 @@ impl ForwardedPut {
 
     fn choose(&mut self, cx: &mut Cx, op: OpId, node: NodeId, ticket: Option<OpId>) {
         assert!(self.coordinator.is_none(), "a put gets a second coordinator");
-        // The node gets one permission at most, so that its replies are never about another one.
+        // A node is allowed to proceed at most once, so that its replies are unambiguous.
         self.undecided.retain(|other| *other != node);
         self.candidates.retain(|other| *other != node);
         let working_at = cx.time();
@@ -373,12 +367,11 @@ impl ForwardedPut {
         self.wait(cx, op);
     }
 
-    /// Asks a coordinator that has not responded yet whether it still works on the put. If it has ignored the last question,
-    /// the homes may know more.
+    /// Asks the coordinator whether it is still working on the put. If it did not answer the last time, also searches the homes.
     fn watch_coordinator(&mut self, cx: &mut Cx, op: OpId) {
         let Some(coordinator) = &mut self.coordinator else { return };
         if !coordinator.has_ended {
-            // A node of an earlier release does not say what it works on.
+            // A node on an earlier release does not report what it is working on.
             let heard_at = cx.env.liveness.last_heard(coordinator.node);
             if coordinator.ticket.is_none() {
                 coordinator.working_at = coordinator.working_at.max(heard_at);
@@ -420,7 +413,7 @@ impl ForwardedPut {
 /// Returns the nodes that may coordinate the put, in reverse order. Suspected nodes are asked last.
 fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
     let mut candidates = cx.preference_list(&put.key, put.needs.n).nodes().to_vec();
-    // If the homes and as many fallbacks do not take the put, this node may be cut off from most others.
+    // If the homes and as many fallbacks do not accept the put, this node may be cut off from most others.
     let early = candidates.len().min(2 * usize::from(put.needs.n));
     if !candidates[..early].contains(&cx.me()) && cx.may_be_fallback(cx.me()) {
         candidates.retain(|node| *node != cx.me());
@@ -434,13 +427,12 @@ fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
     candidates
 }
 
-/// Returns whether `error` says that one node could not begin the put, although another node might.
+/// Returns whether `error` means that one node could not start the put, although another might.
 fn is_about_node(error: &ClientError) -> bool {
     matches!(error, ClientError::Overloaded { .. } | ClientError::StorageFailed | ClientError::NotAMember)
 }
 
-/// Returns the time after which a silent coordinator counts as dead. A busy one must not, because the put would fail although it
-/// is about to succeed.
+/// Returns how long a coordinator may be silent before the put times out. This is generous, because a busy coordinator may be about to succeed.
 fn patience(cx: &Cx) -> Duration {
     (4 * cx.env.config.forward_timeout).max(cx.env.config.request_timeout / 2)
 }

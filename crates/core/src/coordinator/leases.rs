@@ -1,12 +1,8 @@
-//! Tells a node whether it is caught up, so that it can change a data type without reading the key first.
+//! Leases, by which a node knows that it has every delete, so that it can update a data type without reading the key first.
 //!
-//! A change builds on the coordinator's copy. If that copy has missed a delete, the counts and the elements that only grow come back.
-//! A read before each change would prevent this, but would cost a round trip. So a node that changes data types asks all members for
-//! a *lease*. A member grants it if it owes the node nothing. Until the lease ends, the member acknowledges no delete that the node has
-//! not stored. A node that has the leases of all members has therefore stored every acknowledged delete.
+//! An operation is applied to the coordinator's copy. If that copy has missed a delete, the deleted counts and grow-only elements come back. A read before each operation would prevent this, at the cost of a round trip. So a node that updates data types asks all members for a *lease*. A member grants it if it has no hints for the node, and until the lease expires, it acknowledges no delete that the node has not stored. A node with leases from all members has therefore stored every acknowledged delete.
 //!
-//! A start, a pause or a partition needs no rule of its own: the leases run out. They do so by both clocks, because the monotonic one stops
-//! while a machine is suspended.
+//! Restarts, pauses and partitions need no special handling, because the leases expire. A lease expires by whichever clock gets there first, because the monotonic one stops while a machine is suspended.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -17,7 +13,7 @@ use crate::internal::Message;
 use crate::membership::Feature;
 use crate::time::{Instant, Now, WallTime};
 
-/// The request for a lease, and its answer. A member that does not grant the lease stays silent.
+/// The request for a lease, and the grant. A member that denies the lease does not reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LeaseMessage {
     Ask { op: OpId },
@@ -29,11 +25,11 @@ pub(crate) struct Leases {
     round: Option<Round>,
     /// This node is caught up until this time.
     held_until: (Instant, WallTime),
-    /// Whether the last round that has ended lacked a grant.
+    /// Whether the last finished round lacked a grant.
     has_failed: bool,
-    /// The end of the last lease that each peer may have got from this node.
+    /// When the last lease expires that each peer may have from this node.
     granted_until: BTreeMap<NodeId, Instant>,
-    /// The peers that have missed a delete of this node, each with the time by which the holder of its hint has stopped granting.
+    /// The peers that missed a delete from this node, each with the time by which the node with its hint will have stopped granting leases.
     refused_until: BTreeMap<NodeId, Instant>,
 }
 
@@ -44,7 +40,7 @@ struct Round {
     unanswered: BTreeSet<NodeId>,
 }
 
-/// Returns how long a granting node honours a lease. The holder asks again after half of that time.
+/// Returns how long the granting node honors a lease. The holder renews it after half of that time.
 fn term(cx: &Cx) -> Duration {
     2 * cx.env.config.replica_timeout
 }
@@ -96,7 +92,7 @@ impl Leases {
         self.has_failed
     }
 
-    /// `has_open_delete` says whether this node has acknowledged a delete, or is about to, that `from` has not stored yet.
+    /// `has_open_delete` is whether this node has acknowledged a delete, or is about to, that `from` has not stored yet.
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, has_open_delete: bool) {
         let now = cx.time();
         let end = now + term(cx);
@@ -106,7 +102,7 @@ impl Leases {
         if cx.env.hint_totals.has_hints(from) || leases.refused_until.contains_key(&from) {
             return;
         }
-        // Further deletes wait even if this request fails. Otherwise steady deletes would let none succeed.
+        // Later deletes wait even if this request is denied. Otherwise a steady stream of deletes would prevent every grant.
         leases.granted_until.insert(from, end);
         if !has_open_delete {
             cx.send(from, Message::Lease(LeaseMessage::Grant { op }));
@@ -118,7 +114,7 @@ impl Leases {
         self.granted_until.get(&peer).copied().unwrap_or_default()
     }
 
-    /// Records that a delete has ended without `peer`. The node with the hint may have granted a lease just before it got that.
+    /// Records that a delete finished without `peer`. The node with the hint may have granted a lease just before it got the hint.
     pub fn on_missed_delete(cx: &mut Cx, peer: NodeId) {
         let until = cx.time() + term(cx);
         cx.env.leases.refused_until.insert(peer, until);

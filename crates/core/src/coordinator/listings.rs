@@ -1,23 +1,12 @@
-//! Coordinates listings of keys, buckets and index entries over all partitions. [`crate::listing`] describes what a
-//! listing guarantees.
+//! The coordinator's side of listings of keys, buckets and index entries. [`crate::listing`] describes their guarantees.
 //!
-//! The coordinator reads a listing through a few *streams*. Each stream reads some partitions from one node, page by
-//! page. A node has more than one stream if it has taken over partitions from another node. A stream requests its next
-//! page only when its entries are used up and the caller waits for more. A caller that stops reading therefore costs
-//! only memory, and at most one page per stream. Every page can be requested again, because the nodes do not store
-//! anything about a listing.
+//! The coordinator merges a few *streams*, each of which reads some partitions from one node, page by page. A node has more than one stream if it has taken over partitions from another. A stream requests its next page only when it has run out of entries and the caller is waiting for more. So a caller that stops reading only costs memory, at most one page per stream. Any page can be requested again, because the other nodes keep no state for a listing.
 //!
-//! If a node does not reply, the coordinator repeats the request once. Then it gives the node up, and other homes
-//! continue the stream after the last entry that the node has returned. If a node replies that it cannot serve some of
-//! the partitions, it keeps the others.
+//! If a node does not reply, the coordinator retries once. After that, other homes continue the stream from the last entry that the node returned. A node that cannot serve some of its partitions keeps the rest.
 //!
-//! During a long listing, all homes of a partition may fail one after the other. The coordinator then forgets these
-//! failures, and asks the homes again after a pause. It ends the listing only if every home is suspected, or has a store
-//! that fails.
+//! During a long listing, all homes of a partition may fail one after another. The coordinator then forgets these failures, and asks the homes again after a pause. The listing fails only if every home is suspected or has a failing store.
 //!
-//! If a bucket's number of homes may have increased, some keys may exist only on the first home of their partition,
-//! until anti-entropy has copied them. A listing then reads from the first homes. Like a get, it does not wait for a
-//! first home that is down. Another home takes over its partitions.
+//! If a bucket's number of homes may have increased, some keys may exist only on the first homes of their partition until anti-entropy has copied them, so a listing reads from those. Like a get, it does not wait for one that is down, but uses another home instead.
 
 mod merge;
 mod plan;
@@ -45,7 +34,7 @@ use crate::ring::Partition;
 use crate::storage::StorageError;
 use crate::time::Instant;
 
-/// The timeout of a repeated request, as a multiple of `replica_timeout`.
+/// The timeout of a retry, as a multiple of `replica_timeout`.
 const SECOND_TIMEOUT_FACTOR: u32 = 4;
 
 #[derive(Debug, Default)]
@@ -57,12 +46,12 @@ pub(crate) struct Listings {
 struct ActiveListing {
     query: Query,
     homes: HomeCounts,
-    /// `None`: the caller wants all entries.
+    /// `None` if the caller wants all entries.
     entries_left: Option<u32>,
     streams: Vec<Stream>,
-    /// The homes that have failed, for each partition. The value is true if the home may answer later.
+    /// The homes that have failed for each partition, and whether they may answer later.
     failed_homes: BTreeMap<(Partition, NodeId), bool>,
-    /// The last entry in the present part or in an earlier one.
+    /// The last entry that was added to a part.
     last: Option<Entry>,
     part: PartBuilder,
     is_part_requested: bool,
@@ -71,10 +60,9 @@ struct ActiveListing {
 
 #[derive(Clone, Copy, Debug)]
 struct HomeCounts {
-    /// The smallest number with which a key may have been written. Only this many first homes have all keys.
+    /// The smallest number of homes with which a key may have been written. Only the first `least` homes have all keys.
     least: u8,
-    /// The present number of homes, which for a list of buckets is that of their type. The other homes may lack keys,
-    /// so they only replace first homes that are not available.
+    /// The current number of homes, which for a list of buckets is that of their type. The homes after the first `least` may lack keys, so they only replace unavailable ones.
     now: u8,
 }
 
@@ -103,7 +91,7 @@ struct PendingScan {
 enum Attempt {
     First,
     Second,
-    /// All homes have failed, or this node waits for readings of clocks. The coordinator asks again when the timer ends.
+    /// All homes have failed, or this node is waiting for clock readings. The coordinator tries again when the timer fires.
     Paused,
 }
 
@@ -161,19 +149,19 @@ impl Listings {
         }
     }
 
-    /// Returns the listing that waits for the page `op`, with its call and the index of the stream.
+    /// Returns the listing that is waiting for the page `op`, with its call and the index of the stream.
     fn waiting_for(&mut self, op: OpId) -> Option<(CallId, &mut ActiveListing, usize)> {
         let has_op = |stream: &Stream| stream.pending.as_ref().is_some_and(|pending| pending.op == op);
         self.running.iter_mut().find_map(|(call, listing)| {
-            let at = listing.streams.iter().position(has_op)?;
-            Some((*call, listing, at))
+            let index = listing.streams.iter().position(has_op)?;
+            Some((*call, listing, index))
         })
     }
 
-    /// Repeats the request of a page that has exceeded its timeout. After the second timeout, other homes take over.
+    /// Retries a request for a page that has timed out. After the second timeout, other homes take over.
     pub fn on_page_timeout(&mut self, cx: &mut Cx, op: OpId) {
-        let Some((_, listing, at)) = self.waiting_for(op) else { return };
-        let Stream { node, n, pending: Some(pending), .. } = &mut listing.streams[at] else { return };
+        let Some((_, listing, index)) = self.waiting_for(op) else { return };
+        let Stream { node, n, pending: Some(pending), .. } = &mut listing.streams[index] else { return };
         match pending.attempt {
             Attempt::First => {}
             Attempt::Second => return self.reassign(cx, op, &Refusal::Overloaded),
@@ -188,8 +176,8 @@ impl Listings {
     }
 
     pub fn on_in_transit(&mut self, cx: &mut Cx, op: OpId) {
-        let Some((_, listing, at)) = self.waiting_for(op) else { return };
-        let Some(pending) = &mut listing.streams[at].pending else { return };
+        let Some((_, listing, index)) = self.waiting_for(op) else { return };
+        let Some(pending) = &mut listing.streams[index].pending else { return };
         if pending.attempt != Attempt::Paused {
             cx.disarm(pending.timer_at, Timer::ListingPage(op));
             pending.timer_at = pending.timer_at.max(cx.time() + cx.env.config.replica_timeout);
@@ -197,8 +185,7 @@ impl Listings {
         }
     }
 
-    /// Handles the result of a scan of this node's records. If this node is no longer a home of all partitions, the result
-    /// is refused: records that it has handed over are deleted here, so they may be missing in the result.
+    /// Handles the result of a local scan. If this node is no longer a home of all the partitions, the scan fails, because it may lack records that were handed off and deleted.
     pub fn on_scanned(&mut self, cx: &mut Cx, scan: &LocalScan, found: Result<EntryPage, StorageError>) {
         let result = scan.check_partitions(cx).and(found.map_err(|_| Refusal::StorageFailed));
         if scan.from == cx.me() {
@@ -209,13 +196,12 @@ impl Listings {
     }
 
     pub fn on_page(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<EntryPage, Refusal>) {
-        let Some((call, listing, at)) = self.waiting_for(op) else { return };
-        let stream = &mut listing.streams[at];
+        let Some((call, listing, index)) = self.waiting_for(op) else { return };
+        let stream = &mut listing.streams[index];
         match result {
             _ if stream.node != from => {}
             _ if cx.time() >= listing.expires_at => self.end(cx, call, ListingError::Timeout),
-            // The next page must start after the start of this one. Otherwise the coordinator would request the same
-            // page for ever.
+            // The cursor must advance, or the coordinator would request the same page forever.
             Ok(found) if found.next.is_none() || found.next > stream.after => {
                 stream.add_page(cx, found);
                 self.advance(cx, call);
@@ -227,16 +213,15 @@ impl Listings {
 
     /// Records that the node has not sent the page `op`, and assigns the rest of its entries to other homes.
     fn reassign(&mut self, cx: &mut Cx, op: OpId, why: &Refusal) {
-        let Some((_, listing, at)) = self.waiting_for(op) else { return };
-        let Stream { node, partitions, pending: Some(pending), .. } = &listing.streams[at] else { return };
+        let Some((_, listing, index)) = self.waiting_for(op) else { return };
+        let Stream { node, partitions, pending: Some(pending), .. } = &listing.streams[index] else { return };
         if pending.attempt == Attempt::Paused {
             // The network has duplicated the refusal.
             return;
         }
         let is_requested = |one: &&Partition| partitions.binary_search(one).is_ok();
         let failed: &[Partition] = match why {
-            // If the node refuses none of the requested partitions, its reply makes no sense. Treat all partitions as
-            // failed. Otherwise the coordinator would repeat the request for ever.
+            // A refusal must list one of the requested partitions. Otherwise treat all as failed, or the request would be retried forever.
             Refusal::NotHere(some) if some.iter().any(|one| is_requested(&one)) => some,
             _ => partitions,
         };
@@ -247,11 +232,10 @@ impl Listings {
         self.replace_stream(cx, op);
     }
 
-    /// Replaces the stream that waits for the page `op` by streams from other homes. If all homes have failed, but some
-    /// may answer later, the stream pauses first.
+    /// Replaces the stream that is waiting for the page `op` with streams from other homes. If all homes have failed, but some may answer later, the stream pauses first.
     fn replace_stream(&mut self, cx: &mut Cx, op: OpId) {
-        let Some((call, listing, at)) = self.waiting_for(op) else { return };
-        let mut stream = listing.streams.swap_remove(at);
+        let Some((call, listing, index)) = self.waiting_for(op) else { return };
+        let mut stream = listing.streams.swap_remove(index);
         let Some(pending) = &mut stream.pending else { return };
         cx.disarm(pending.timer_at, Timer::ListingPage(op));
         let partitions = &stream.partitions;
@@ -273,7 +257,7 @@ impl Listings {
         listing.streams.push(stream);
     }
 
-    /// Sends the next part to the caller if it is complete. Otherwise, it requests the missing pages.
+    /// Sends the next part to the caller if it is complete, and otherwise requests the missing pages.
     fn advance(&mut self, cx: &mut Cx, call: CallId) {
         let Some(listing) = self.running.get_mut(&call) else { return };
         if !listing.is_part_requested {
@@ -369,8 +353,7 @@ impl HomeCounts {
         match query {
             Query::Keys { bucket, .. } | Query::Index { bucket, .. } => of_bucket(bucket),
             Query::Buckets { bucket_type } => {
-                // One bucket with few homes must not make the list depend on every node. Without the first home of its
-                // keys, the list may lack this bucket.
+                // One bucket with few homes must not make the listing depend on every node. If the first home of its keys is unavailable, the result may lack that bucket.
                 let now =
                     cluster.effective_props_of_type(bucket_type, &defaults).n.min(cluster.homes_per_get());
                 let without_props = Bucket { bucket_type: bucket_type.to_vec(), name: Vec::new() };
@@ -391,7 +374,7 @@ impl Stream {
         self.after = found.next;
     }
 
-    /// Requests the next page if all entries are used up and there may be more.
+    /// Requests the next page if the stream has run out of entries and there may be more.
     fn request_page(&mut self, cx: &mut Cx, query: &Query, limit: u32) {
         if self.pending.is_some() || !self.source.needs_page() {
             return;
@@ -409,8 +392,7 @@ impl Stream {
         if awaits_clocks {
             cx.arm(timer_at, Timer::ListingPage(op));
         } else if self.node == cx.me() {
-            // This request has no timeout of its own. If the store does not reply, the time limit of the listing
-            // applies.
+            // A local scan has no timer. If the store does not reply, the whole listing times out.
             let local = LocalScan { from: self.node, op, n, partitions: scan.partitions.clone() };
             local.start(cx, scan);
         } else {
@@ -430,10 +412,10 @@ pub(crate) struct LocalScan {
 }
 
 impl LocalScan {
-    /// `takes_part` is false if this node is not ready yet.
-    pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, n: u8, scan: Box<Scan>, takes_part: bool) {
+    /// Starts a scan for the coordinator `from`. `is_serving` is `false` if this node is not ready yet.
+    pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, n: u8, scan: Box<Scan>, is_serving: bool) {
         let local = Self { from, op, n, partitions: Arc::clone(&scan.partitions) };
-        if !takes_part || !cx.storage_has_room() {
+        if !is_serving || !cx.storage_has_room() {
             return local.reply(cx, Err(Refusal::Overloaded));
         }
         match local.check_partitions(cx) {
@@ -466,7 +448,7 @@ impl LocalScan {
                 && ring.is_home_of(me, *partition, n)
                 && !cx.env.recovering.contains(partition)
         };
-        let missing: Vec<Partition> = self.partitions.iter().copied().filter(|it| !is_here(it)).collect();
+        let missing: Vec<Partition> = self.partitions.iter().copied().filter(|partition| !is_here(partition)).collect();
         if missing.is_empty() { Ok(()) } else { Err(Refusal::NotHere(missing)) }
     }
 }

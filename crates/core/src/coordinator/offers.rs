@@ -1,7 +1,6 @@
-//! Holds the puts that other nodes have offered to this one, until they let it proceed ([`forward`](super::forward)).
+//! The puts that other nodes have [offered](super::forward) to this one, held until it may proceed.
 //!
-//! Each offer gets a new ticket, which is good for one put. So no repeated or late message makes this node execute a put
-//! twice, and after a restart it executes none that was offered before.
+//! Each offer gets a new single-use ticket. So no duplicate or late message makes this node apply a put twice, and after a restart it applies none that was offered before.
 
 use alloc::collections::BTreeMap;
 
@@ -18,11 +17,10 @@ use crate::time::Instant;
 
 #[derive(Debug, Default)]
 pub(crate) struct Offers {
-    /// Each put has the time at which this node forgets it.
+    /// The waiting puts, each with the time at which it is dropped.
     by_ticket: BTreeMap<OpId, (Caller, PutRequest, Instant)>,
     value_bytes: u64,
-    /// The identities of the last puts that were allowed to proceed. They depend on the values, so no message
-    /// may contain them: a recording with redacted values could not be replayed.
+    /// The identities of the latest puts that were allowed to proceed. They depend on the values, so no message may contain them, or a recording with redacted values could not be replayed.
     executed: BTreeMap<OpId, (Caller, RequestId, Needs)>,
 }
 
@@ -35,8 +33,7 @@ impl Offers {
         self.value_bytes < WAITING_VALUE_BYTES_MAX
     }
 
-    /// Holds the put, and tells the node `from` that this node is ready. That node answers at once unless it fails, so the put is not
-    /// held for a long timeout.
+    /// Holds the put, and tells `from` that this node is ready. That node answers immediately unless it fails, so the put is held no longer than the default request timeout.
     pub fn add(&mut self, cx: &mut Cx, from: NodeId, op: OpId, put: PutRequest) {
         let ticket = cx.next_op();
         let until = put.expires_at.min(cx.time() + cx.env.config.request_timeout);
@@ -46,13 +43,13 @@ impl Offers {
         cx.send(from, Message::Forward(ForwardMessage::Ready { op, ticket }));
     }
 
-    /// Uses up a ticket of `caller`, and returns its put.
+    /// Consumes a ticket of `caller`, and returns its put.
     pub fn take(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
         self.by_ticket.get(&ticket).filter(|(owner, ..)| *owner == caller)?;
         self.remove(cx, ticket)
     }
 
-    /// Uses up a ticket of `caller` to execute its put.
+    /// Like [`Self::take`], but remembers that the put was allowed to proceed.
     pub fn redeem(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
         let put = self.take(cx, caller, ticket)?;
         self.executed.insert(ticket, (caller, put.write.identity(), put.needs));

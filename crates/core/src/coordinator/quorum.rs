@@ -1,5 +1,6 @@
-//! Implements sloppy quorums. R, W, PR and PW count **distinct nodes that replied**, never messages, guesses or
-//! errors. A home and its fallback have one vote on a put (`put/slots.rs`).
+//! Sloppy quorums: how many replies a request [needs](Needs), and the [tally](Tally) of those that it has.
+//!
+//! R, W, PR and PW count **distinct nodes that replied successfully**, never messages or errors. In a put, a home and its fallback share one vote (`put/slots.rs`).
 
 mod planted_bugs;
 
@@ -11,8 +12,7 @@ use crate::config::Config;
 use crate::id::NodeId;
 
 impl Quorum {
-    /// Returns the number of nodes that this quorum requires if there are `n` homes. `default` replaces
-    /// [`Quorum::Default`].
+    /// Returns the number of nodes that this quorum requires of `n` homes. `default` replaces [`Quorum::Default`].
     pub fn resolve(self, default: Self, n: u8) -> Result<u8, InvalidRequest> {
         let count = match if self == Self::Default { default } else { self } {
             Self::One => 1,
@@ -24,20 +24,21 @@ impl Quorum {
     }
 }
 
-/// The numbers of replies that a get or a put needs.
+/// The number of replies that a get or a put needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Needs {
     /// N: the number of homes of the key.
     pub n: u8,
     /// The number of distinct nodes that must reply: R or W.
     pub total: u8,
-    /// The number of homes among them: PR or PW.
+    /// How many of them must be homes: PR or PW.
     pub homes: u8,
-    /// This is true if fallbacks may reply for homes.
+    /// Whether fallbacks may stand in for homes.
     pub sloppy: bool,
 }
 
 impl Needs {
+    /// Resolves the options of a get, with the bucket's `props` as defaults.
     pub fn of_read(options: &ReadOptions, props: &EffectiveProps) -> Result<Self, InvalidRequest> {
         let n = resolve_n(options.n, props.n)?;
         let r = options.r.resolve(reduce_to(props.r, n), n)?;
@@ -45,6 +46,7 @@ impl Needs {
         Ok(Self { n, total, homes: resolve_optional(options.pr, props.pr, n)?, sloppy: options.sloppy })
     }
 
+    /// Resolves the options of a put, with the bucket's `props` as defaults.
     pub fn of_write(options: &WriteOptions, props: &EffectiveProps) -> Result<Self, InvalidRequest> {
         let n = resolve_n(options.n, props.n)?;
         let w = options.w.resolve(reduce_to(props.w, n), n)?;
@@ -53,24 +55,23 @@ impl Needs {
         Ok(Self { n, total, homes: resolve_optional(options.pw, props.pw, n)?, sloppy: options.sloppy })
     }
 
-    /// Checks whether a node with `config` can meet these needs. They may come from another node, which may know
-    /// properties of the bucket that have not arrived here yet.
+    /// Checks that a node with `config` can meet these needs. They may come from another node, which may have newer bucket properties.
     pub fn validate(&self, config: &Config) -> Result<(), InvalidRequest> {
         self.validate_for(config.n)
     }
 
-    /// Without a sloppy quorum, all nodes that reply must be homes.
+    /// Returns how many of the replies must come from homes. Without a sloppy quorum, that is all of them.
     pub(crate) fn homes_min(self) -> u8 {
         if self.sloppy { self.homes } else { self.homes.max(self.total) }
     }
 
-    /// Returns whether all nodes that meet these needs also meet `other`. With a lower N, the last homes are fallbacks.
+    /// Returns whether any set of nodes that meets these needs also meets `other`. If `other` has a lower N, it counts the last homes as fallbacks.
     pub(crate) fn implies(self, other: Self) -> bool {
         let remaining_homes = self.homes_min().saturating_sub(self.n.saturating_sub(other.n));
         self.total >= other.total && remaining_homes >= other.homes_min() && (other.sloppy || !self.sloppy)
     }
 
-    /// Returns whether these needs ask less of the same homes.
+    /// Returns whether these needs are strictly weaker than `other`, for the same N.
     pub(crate) fn is_weaker_than(self, other: Self) -> bool {
         self.n == other.n && other.implies(self) && !self.implies(other)
     }
@@ -113,7 +114,7 @@ fn resolve_n(requested: Option<u8>, n_max: u8) -> Result<u8, InvalidRequest> {
     }
 }
 
-/// Reduces a default quorum to `n`, if the request has fewer homes than the default was made for.
+/// Caps a default quorum at `n`, because a request can ask for fewer homes than its bucket has.
 fn reduce_to(default: Quorum, n: u8) -> Quorum {
     if let Quorum::Count(count) = default { Quorum::Count(count.min(n)) } else { default }
 }
@@ -141,18 +142,18 @@ pub enum Role {
     Fallback,
 }
 
-/// The sets of homes in which a vote counts. While ownership moves, there are two sets, and a put needs a quorum in
-/// both.
+/// The sets of homes in which a vote counts. During an ownership change, a put needs a quorum among both the old and the new homes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum HomeSet {
     /// The homes whose replies count for a get.
     #[default]
     First,
-    /// The other homes, while ownership moves.
+    /// The other homes, during an ownership change.
     Second,
     Both,
 }
 
+/// The replies that count towards the quorum of one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tally {
     needs: Needs,
@@ -175,12 +176,12 @@ impl Tally {
         Self { needs, by: room(), first: SetTally { by: room(), ..SetTally::default() }, second: None }
     }
 
-    /// Returns a tally without votes, for two sets of homes. Both must meet `needs`.
+    /// Returns an empty tally for two sets of homes, both of which must meet `needs`.
     pub fn joint(needs: Needs) -> Self {
         Self { second: Some(SetTally::default()), ..Self::new(needs) }
     }
 
-    /// No set needs more votes than it has homes. That is at least the quorum of its own N, so its gets still see the put.
+    /// Caps the votes that each set needs at its number of homes. That is at least a quorum for the set's own N, so its gets still see the put.
     #[must_use]
     pub(crate) fn within(mut self, [first, second]: [u8; 2]) -> Self {
         self.first.n = Some(first);
@@ -192,7 +193,7 @@ impl Tally {
         self.add_vote_in(node, role, HomeSet::First);
     }
 
-    /// Counts a reply without error from `node` in these sets of homes. Only the first one of each node counts.
+    /// Counts a successful reply from `node` in `sets`. Each node counts only once.
     pub fn add_vote_in(&mut self, node: NodeId, role: Role, sets: HomeSet) {
         if !self.by.contains(&node) {
             self.by.push(node);
@@ -219,13 +220,13 @@ impl Tally {
         self.is_met_with(0, 0)
     }
 
-    /// Returns whether enough nodes have replied, if the two sets of homes get these further votes.
+    /// Returns whether the quorum would be met if the two sets of homes got this many additional votes.
     pub fn is_met_with(&self, first: u8, second: u8) -> bool {
         let is_second_met = |set: &SetTally| set.meets(self.needs, second);
         self.first.meets(self.needs, first) && self.second.as_ref().is_none_or(is_second_met)
     }
 
-    /// Returns whether there are two sets of homes, because ownership moves.
+    /// Returns whether there are two sets of homes, as during an ownership change.
     pub fn is_joint(&self) -> bool {
         self.second.is_some()
     }
@@ -239,8 +240,7 @@ impl Tally {
         &self.by
     }
 
-    /// Returns the error for a request whose time is up. If enough nodes have replied, but too few homes among them, more
-    /// time would not have helped, so the error is not a timeout.
+    /// Returns the error for a request that has timed out. If enough nodes have replied, but too few of them are homes, more time would not have helped, so the quorum is reported as unmet instead.
     pub fn timeout(&self, total: QuorumKind, homes: QuorumKind) -> ClientError {
         let (quorum, needed, got) = self.missed(total, homes);
         if quorum == homes {
@@ -250,9 +250,9 @@ impl Tally {
         }
     }
 
-    /// Returns the quorum that is not met, the number of replies that it needs, and the number of replies so far. The
-    /// quorum is `total` if replies of any node are missing, and otherwise `homes`. The numbers are those of the set of
-    /// homes that does not meet it.
+    /// Returns the quorum that is not met, the replies that it needs, and the replies so far.
+    ///
+    /// The quorum is `total` if too few nodes have replied, and otherwise `homes`. The numbers are those of the first set of homes that falls short.
     pub fn missed(&self, total: QuorumKind, homes: QuorumKind) -> (QuorumKind, u8, u8) {
         let missing_set = if self.first.meets(self.needs, 0) { self.second.as_ref() } else { None };
         let count = missing_set.unwrap_or(&self.first);
@@ -281,9 +281,9 @@ impl SetTally {
         self.n.map_or(needs, |n| Needs { total: needs.total.min(n), homes: needs.homes.min(n), ..needs })
     }
 
-    fn meets(&self, needs: Needs, further_votes: u8) -> bool {
+    fn meets(&self, needs: Needs, extra_votes: u8) -> bool {
         let needs = self.part_of(needs);
-        self.reply_count().saturating_add(further_votes) >= needs.total && self.homes >= needs.homes
+        self.reply_count().saturating_add(extra_votes) >= needs.total && self.homes >= needs.homes
     }
 }
 
@@ -318,9 +318,9 @@ mod tests {
             for &(node, set) in &votes {
                 let set = [HomeSet::First, HomeSet::Second, HomeSet::Both][usize::from(set % 3)];
                 tally.add_vote_in(NodeId(node.into()), Role::Fallback, set);
-                for (at, other) in [HomeSet::First, HomeSet::Second].into_iter().enumerate() {
-                    if set != other && !sets[1 - at].contains(&node) {
-                        sets[1 - at].push(node);
+                for (index, other) in [HomeSet::First, HomeSet::Second].into_iter().enumerate() {
+                    if set != other && !sets[1 - index].contains(&node) {
+                        sets[1 - index].push(node);
                     }
                 }
             }
@@ -345,7 +345,7 @@ mod tests {
         fn nodes_that_meet_a_quorum_meet_all_that_it_implies(first: (u8, u8, u8, bool), second: (u8, u8, u8, bool)) -> bool {
             let [first, second] = [first, second]
                 .map(|(n, total, homes, sloppy)| Needs { n: n % 2 + 2, total: total % 2 + 1, homes: homes % 3, sloppy });
-            // Each bit of `nodes` is a place in the preference list.
+            // Each bit of `nodes` is a position in the preference list.
             let is_met = |needs: Needs, nodes: u8| {
                 let homes = (nodes % (1 << needs.n)).count_ones();
                 let votes = if needs.sloppy { nodes.count_ones() } else { homes };
@@ -435,8 +435,7 @@ mod tests {
         assert_eq!(write_needs(&WriteOptions { node_confirms: Some(3), ..write }, &props), Ok((3, 0)));
     }
 
-    /// The quorums of a bucket are made for three homes, and are reduced for a request with two. A quorum in the
-    /// request itself is refused.
+    /// The bucket's quorums are meant for three homes, and are reduced for a request with two. A quorum of three in the request itself is rejected.
     #[test]
     fn bucket_quorums_are_reduced_for_a_request_with_fewer_homes() {
         let all = Quorum::Count(3);

@@ -1,4 +1,4 @@
-//! Connects gets with their [read policy](crate::read_policy): tells it what happens to their reads, and asks for its decisions.
+//! Connects gets to their [read policy](crate::read_policy): reports the outcome of each read, and asks for its decisions.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -28,11 +28,11 @@ pub(crate) struct ReadPlanner {
     instance: Option<Box<Instance>>,
 }
 
-/// This node's instance of a policy with state.
+/// This node's instance of a stateful policy.
 struct Instance {
-    /// A released `Node` is unwind safe, which must not depend on a policy that it may not have.
+    /// `Node` is unwind safe in the released API, whatever its policy.
     policy: AssertUnwindSafe<Box<dyn StatefulReadPolicy>>,
-    /// The reads whose end the policy has yet to hear of, with the times at which they were sent.
+    /// The reads whose outcome has not been reported to the policy, and when they were sent.
     outstanding: BTreeMap<(OpId, NodeId), Instant>,
     loads: BTreeMap<NodeId, ReplicaLoad>,
 }
@@ -43,7 +43,7 @@ impl fmt::Debug for Instance {
     }
 }
 
-/// Returns the time at which the get `op` asks each of its `homes`.
+/// Returns when the get `op` should read from each of its `homes`.
 pub(super) fn plan(cx: &mut Cx, op: OpId, homes: &[NodeId], needs: Needs) -> Vec<PlannedRead> {
     let home = |&node: &NodeId| Home {
         node,
@@ -94,21 +94,21 @@ impl ReadPlanner {
         }
     }
 
-    /// Keeps the load of `node` for the reply that follows.
+    /// Stores the load of `node` for the reply that follows.
     pub fn on_load(&mut self, node: NodeId, load: ReplicaLoad) {
         if let Some(instance) = &mut self.instance {
             instance.loads.insert(node, load);
         }
     }
 
-    /// Adds to the smoothed latency of `node`. An error or a silence counts as a reply that took the whole replica timeout.
+    /// Adds a sample to the smoothed latency of `node`. An error or a missing reply counts as the full replica timeout.
     pub(super) fn add_latency(&mut self, node: NodeId, took: Option<Duration>) {
         if self.policy != ReadPolicy::AllAtOnce {
             self.latencies.entry(node).or_default().add(took.unwrap_or(self.replica_timeout));
         }
     }
 
-    /// Does nothing if the policy has heard of the end of this read already.
+    /// Reports the outcome of a read to the policy, at most once.
     pub(super) fn end_read(&mut self, now: Instant, op: OpId, replica: NodeId, outcome: ReadOutcome) {
         let Some(instance) = &mut self.instance else { return };
         let Some(sent_at) = instance.outstanding.remove(&(op, replica)) else { return };
@@ -119,7 +119,7 @@ impl ReadPlanner {
 
     /// Decides whether the get `op` repairs the replicas that are `outdated`.
     pub(super) fn repairs(&mut self, now: Instant, op: OpId, outdated: &[NodeId]) -> bool {
-        // The plan, this choice and the chance each need a random number of their own.
+        // The plan, the policy's choice and the sampling each need an independent random number.
         let hash = xxh3_64(&op.0.to_le_bytes());
         let choice = RepairChoice { outdated, random: (hash >> 32) as u32, now: clock(now) };
         let draw = xxh3_64(&hash.to_le_bytes()) % 1_000_000;

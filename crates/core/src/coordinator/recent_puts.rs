@@ -1,7 +1,6 @@
-//! Implements a queue of recent puts, in which a put can also be found by its request id and key.
+//! A queue of recent puts, indexed by request ID and key.
 //!
-//! Each put of a busy node enters such a queue, and pushes the oldest one out. The queue is too large for the processor's
-//! caches, so the index is kept small: it has eight bytes for each put, and the puts themselves never move.
+//! On a busy node, every put enters such a queue and evicts the oldest. The queue is too large for the CPU caches, so the index is kept small, at eight bytes per put, and the puts themselves never move.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
@@ -17,10 +16,10 @@ use crate::time::Instant;
 /// A node remembers this many puts however old they are, unless `request_memory_max` is lower.
 pub const PUTS_MIN: usize = 4_096;
 
-/// A node remembers further puts for this time, within which a client's timeout ends and its repetition arrives.
+/// How long additional puts are remembered: long enough for a client to time out and retry.
 const AGE_MAX: Duration = Duration::from_secs(60);
 
-/// The facts that decide whether a put is forgotten.
+/// What decides whether a put is forgotten.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retention {
     pub now: Instant,
@@ -36,11 +35,10 @@ impl Retention {
 /// A key can be long, so a slot has only its hash.
 type Slot<T> = Option<(RequestId, u128, T)>;
 
-/// The key is part of a put's identity, because clients choose request ids independently: the same id for another key
-/// means another put.
+/// The key is part of a put's identity, because clients choose request IDs independently: the same ID for another key is a different put.
 #[derive(Debug)]
 pub(crate) struct RecentPuts<T> {
-    /// The oldest put comes first. A put that was taken out leaves an empty slot.
+    /// Oldest first. A removed put leaves an empty slot.
     slots: VecDeque<Slot<T>>,
     /// The time at which each slot was filled.
     times: VecDeque<Instant>,
@@ -57,7 +55,7 @@ impl<T> Default for RecentPuts<T> {
 }
 
 impl<T> RecentPuts<T> {
-    /// Counts the empty slots too.
+    /// Returns the number of slots, including empty ones.
     pub fn len(&self) -> usize {
         self.slots.len()
     }
@@ -83,12 +81,12 @@ impl<T> RecentPuts<T> {
         self.times.push_back(now);
     }
 
-    /// Returns whether the oldest slot must go.
+    /// Returns whether the oldest slot must be evicted.
     pub fn exceeds(&self, Retention { now, puts_max }: Retention) -> bool {
         self.len() > puts_max as usize || (self.len() > PUTS_MIN && now.since(self.times[0]) >= AGE_MAX)
     }
 
-    /// Leaves the slot of the put empty.
+    /// Removes a put, and leaves its slot empty.
     pub fn take(&mut self, request: RequestId, key: &Key) -> Option<T> {
         self.take_at(self.position(request, key)?)
     }
@@ -113,7 +111,7 @@ impl<T> RecentPuts<T> {
         let wanted = fingerprint(request, key);
         let candidates = self.index.range(wanted..).take_while(|entry| *entry >> 32 == wanted >> 32);
         candidates.map(|entry| (*entry as u32).wrapping_sub(self.first) as usize).find(
-            |position| matches!(&self.slots[*position], Some((id, of, _)) if *id == request && *of == key),
+            |position| matches!(&self.slots[*position], Some((id, hash, _)) if *id == request && *hash == key),
         )
     }
 
@@ -152,11 +150,11 @@ mod tests {
                 let key = Key::new(b"carts", if is_alice { b"alice" } else { b"bob" });
                 let mut slots = model.iter_mut();
                 let slot = slots
-                    .find(|slot| slot.as_ref().is_some_and(|it| (it.0, it.1) == (request, key.digest())));
+                    .find(|slot| slot.as_ref().is_some_and(|put| (put.0, put.1) == (request, key.digest())));
                 let is_equal = match (action % 4, slot) {
-                    (0, _) => queue.pop() == model.pop_front().flatten().map(|it| it.2),
-                    (1, slot) => queue.take(request, &key) == slot.and_then(Option::take).map(|it| it.2),
-                    (_, Some(slot)) => queue.get(request, &key) == slot.as_ref().map(|it| &it.2),
+                    (0, _) => queue.pop() == model.pop_front().flatten().map(|put| put.2),
+                    (1, slot) => queue.take(request, &key) == slot.and_then(Option::take).map(|put| put.2),
+                    (_, Some(slot)) => queue.get(request, &key) == slot.as_ref().map(|put| &put.2),
                     (_, None) => {
                         let is_absent = queue.get(request, &key).is_none();
                         queue.push(Instant(0), request, &key, step);

@@ -1,4 +1,4 @@
-//! Remembers puts by their request id, so that this node does not execute them again when they are repeated.
+//! Remembers puts by request ID, so that this node does not apply a retry a second time.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -11,31 +11,29 @@ use crate::invariants::ends;
 use crate::key::Key;
 use crate::version::{Dot, Value, Version};
 
-/// The maximum size of all remembered responses, in bytes. Beyond it, only the dots of older puts are kept. When such a
-/// put is repeated, its client has to wait for W nodes again.
+/// The maximum total size of the remembered responses. Beyond it, older puts keep only their dots, so a retry has to wait for W nodes again.
 const ANSWERS_BYTES_MAX: u64 = 16 << 20;
 
-/// Approximate sizes in bytes: of a version without its value and its past, and of a dot.
+/// Approximate sizes in memory: of a version without its value and causal history, and of a dot.
 const VERSION_BYTES: u64 = 128;
 const DOT_BYTES: u64 = 40;
 
 #[derive(Clone, Debug)]
 pub(crate) enum RequestStatus {
-    /// When the put is repeated, its caller waits for this operation too.
+    /// A retry waits for this operation too.
     Running(OpId),
-    /// Too few nodes confirmed the put in time. When it is repeated, the version is sent again under the same dot.
+    /// Too few nodes stored the write in time. A retry sends the version again, under the same dot.
     Tried(Dot),
-    /// The put has succeeded. The response is kept with the quorums that it has met. Without it, or if a repetition
-    /// needs more, the version is sent again.
+    /// The put succeeded. `answer` is its response, and the quorum that it met. If that has been dropped, or a retry needs a stronger quorum, the version is sent again.
     Done { dot: Dot, answer: Option<Box<(Answer, Needs)>> },
 }
 
-/// Contains all running puts, and the recent ones that have ended and have created a version.
+/// All running puts, and the recently finished ones that created a version.
 #[derive(Debug, Default)]
 pub(crate) struct RequestMemory {
     running: BTreeMap<(RequestId, Key), RequestStatus>,
     ended: RecentPuts<RequestStatus>,
-    /// The number of slots at the front of `ended` that have no response any more.
+    /// The number of slots at the front of `ended` whose responses have been dropped.
     without_answer: usize,
     answers_bytes: u64,
 }
@@ -66,8 +64,7 @@ impl RequestMemory {
         self.insert_ended(request, key, status, retention);
     }
 
-    /// Records that the operation `op` has ended. If it did not succeed, the put may be tried again. `dot` is the dot
-    /// that it has issued, if any.
+    /// Records that the operation `op` has ended, having issued `dot`. If it did not succeed, the put may be retried.
     pub fn record_end(
         &mut self,
         request: RequestId,
@@ -131,8 +128,7 @@ impl RequestStatus {
     }
 }
 
-/// Returns the approximate memory for `answer`. `None`: the size is unknown, because the answer contains a data type.
-/// The content of a data type says little about its size in memory, and every change creates another copy.
+/// Returns the approximate size of `answer` in memory, or `None` if it contains a data type. The content of a data type says little about its size in memory, and every operation creates another copy.
 fn bytes_of(answer: &Answer) -> Option<u64> {
     let dots = |version: &Version| version.past.entries().len() as u64;
     let bytes = |version: &Version| match &version.value {
@@ -237,7 +233,7 @@ mod tests {
             matches!(status(&memory, *request), Some(RequestStatus::Done { dot: DOT, answer: None }))
         });
         assert!(without_answer.eq(37..=85));
-        // When older puts are removed because there are too many, there is room for new responses.
+        // Evicting older puts makes room for new responses.
         for request in 101..=200 {
             add_successful(&mut memory, request, Value::Tombstone, 64);
         }

@@ -1,4 +1,4 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in actors and repairs.
+//! The [planted bugs](crate::flaw) in actors and repairs.
 
 use crate::flaw::UNFENCED;
 use crate::id::{NodeId, OpId, StoreId};

@@ -1,13 +1,10 @@
-//! Adapts the cluster's state after a restore from backups. This module has no side effects.
+//! Adjusts the cluster state after a restore from backups. This module has no side effects.
 //!
-//! The backups of a cluster's nodes are from different moments. One node's backup may therefore contain later reports
-//! of another member than that member's own backup. Such reports would be harmful. A member that does not know one of
-//! its own boots would be taken for an old copy. If a member is recorded with a ring that it has not saved, ownership
-//! changes would continue without waiting for it. A restored node therefore forgets the reports of the other members,
-//! and they report again. It remembers only which stores they had, so that a member that starts on an empty disk learns
-//! that it has lost one. It also forgets which fence all had saved: otherwise all earlier backups would be old copies.
+//! The nodes' backups were taken at different times, so one node's backup may contain later reports from a member than that member's own backup. Those are harmful: a member that does not know one of its own boots would be mistaken for a stale copy, and if it is recorded with a ring that it has not saved, ownership changes would not wait for it.
 //!
-//! The decisions of operators are kept. All nodes adopt the latest decisions, whichever backup contains them.
+//! So a restored node forgets the reports of the other members, and they report again. It only remembers which stores they had, so that a member that starts on an empty disk learns that it has lost one. It also forgets which fence all members had saved, or all earlier backups would count as stale.
+//!
+//! Operators' decisions are kept. All nodes adopt the latest ones, whichever backup contains them.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -18,14 +15,14 @@ use super::register::Register;
 use crate::id::NodeId;
 
 impl Cluster {
-    /// Returns the state with which `node` starts, after it was restored from a backup that contains this state.
-    /// Restored nodes do not remember the boots of other members. Only a node that was not restored does, and can
-    /// detect that one of them is an old copy.
+    /// Returns the state with which `node` starts when it is restored from a backup of this state.
+    ///
+    /// A restored node does not remember the boots of other members, so only a node that was not restored can detect that one of them is a stale copy.
     #[must_use]
     pub fn restored(&self, node: NodeId) -> Self {
-        let forget = |(of, member): (&NodeId, &Member)| {
-            let member = if *of == node { member.clone() } else { member.without_own_reports() };
-            (*of, member)
+        let forget = |(id, member): (&NodeId, &Member)| {
+            let member = if *id == node { member.clone() } else { member.without_own_reports() };
+            (*id, member)
         };
         let mut restored = Self { members: self.members.iter().map(forget).collect(), ..self.clone() };
         restored.record_restore();
@@ -44,8 +41,7 @@ impl Cluster {
         }
     }
 
-    /// Turns this state into that of another cluster, called `name`. It gets an identity of its own, and loses the
-    /// addresses of the old cluster. Nodes whose states are changed separately get the same identity.
+    /// Turns this state into that of a different cluster, called `name`, with a new ID and without the old addresses. Nodes that do this independently get the same ID.
     pub fn rename(&mut self, name: &str) {
         self.change_id(name);
         let members: Vec<NodeId> = self.members.keys().copied().collect();
@@ -54,11 +50,11 @@ impl Cluster {
 }
 
 impl Member {
-    /// Returns what was decided about the member, its last known address and its stores, but none of its other reports.
+    /// Returns the member's status, share, last known address and stores, without its other reports.
     fn without_own_reports(&self) -> Self {
         Self {
             status: self.status,
-            // Reset the count, so that a new report of the member always replaces this one.
+            // Reset the count, so that a new report from the member always replaces this one.
             contact: Register { value: self.contact.value.clone(), ..Register::default() },
             share: self.share.clone(),
             boots: self.boots.keys().map(|store| (*store, LastBoot::default())).collect(),
@@ -118,7 +114,7 @@ mod tests {
     /// Node n1 is restored from a later backup than n2. The merged state must not contain a boot of n2 that n2 does not
     /// know.
     #[test]
-    fn restored_nodes_do_not_take_each_other_for_old_copies() {
+    fn restored_nodes_do_not_mistake_each_other_for_stale_copies() {
         let mut n1 = running_cluster(7).restored(NodeId(1));
         let n2 = running_cluster(4).restored(NodeId(2));
         n1.merge(&n2);

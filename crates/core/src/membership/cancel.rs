@@ -1,7 +1,6 @@
-//! Takes a ring change back while the new homes still fetch their data. This module has no side effects.
+//! Cancels a ring change while the new homes are still fetching their data. This module has no side effects.
 //!
-//! The status in a member's entry only goes forward. So a leave is taken back by a separate flag, which
-//! says that the member *stays*. [`Cluster::status`] combines the two.
+//! The status in a member's entry only moves forward, so a leave is cancelled by a separate flag, which says that the member *stays*. [`Cluster::status`] combines the two.
 
 use alloc::vec::Vec;
 
@@ -13,14 +12,13 @@ use crate::id::NodeId;
 use crate::ring::Phase;
 
 impl Cluster {
-    /// Returns the members that the current ring change makes homes for the first time.
+    /// Returns the members that become homes for the first time in the current ring change.
     pub fn newcomers(&self) -> Vec<NodeId> {
         let is_new = |node: &NodeId| !self.ring.homes().contains(node) && self.is_active(*node);
         self.ring.members().iter().copied().filter(is_new).collect()
     }
 
-    /// Returns to the old homes and the old N. Old homes that were leaving stay members. The newcomers leave, and hand over what they
-    /// hold. Those in `dead` are removed instead.
+    /// Reverts to the old homes and the old N. Old homes that were leaving stay members. The joining nodes hand off their data and leave, except that those in `dead` are removed.
     pub fn cancel(&mut self, dead: &[NodeId]) -> Result<(), PlanError> {
         if self.ring.phase() != Some(Phase::Copying) {
             return Err(PlanError::NotCopying);
@@ -50,7 +48,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the old homes that leave or have gone. The gone ones come first.
+    /// Returns the old homes that are gone, followed by those that are leaving.
     fn departing_homes(&self) -> Vec<NodeId> {
         let departs = |node: &NodeId| {
             self.status(*node) != Some(MemberStatus::Member) && self.ring.homes().contains(node)
@@ -60,12 +58,12 @@ impl Cluster {
         homes
     }
 
-    /// Whether a member is one only because its leave was cancelled.
+    /// Returns whether some node is a member only because its leave was cancelled.
     pub(super) fn has_staying_member(&self) -> bool {
         self.members.roster().leaving.iter().any(|node| self.stays(*node))
     }
 
-    /// Lets `node` leave although an earlier leave was cancelled.
+    /// Lets `node` leave, although an earlier leave was cancelled.
     pub(super) fn end_stay(&mut self, node: NodeId) {
         if self.stays(node) {
             self.set_stays(node, false);
@@ -82,7 +80,7 @@ mod tests {
     use crate::membership::{Change, Contact, Share};
     use crate::ring::{Partition, Ring};
 
-    /// Returns a cluster that has `n` founders and N = `n`, and has committed `joins` and as much more N.
+    /// Returns a cluster of `n` members with N = `n`, which has committed `joins` joins and raised N by as much.
     fn growing(n: u8, joins: u8) -> Cluster {
         let founders: Vec<NodeId> = (1..=n.into()).map(NodeId).collect();
         let mut cluster =
@@ -96,13 +94,13 @@ mod tests {
         cluster
     }
 
-    /// Lets all members report that they are done with the present step.
+    /// Has all members report that they have finished the current step.
     fn take_step(cluster: &mut Cluster) {
         let seen = cluster.ring.version();
         for node in Vec::from_iter(cluster.active()) {
-            cluster.members.update(node, |it| {
-                it.progress.seen = seen;
-                it.progress.received = (0..8).map(Partition).collect();
+            cluster.members.update(node, |member| {
+                member.progress.seen = seen;
+                member.progress.received = (0..8).map(Partition).collect();
             });
         }
         cluster.take_steps();

@@ -1,10 +1,6 @@
-//! Defines the state that all nodes come to agree on: the members, the owners of the partitions, and the changes that
-//! operators have staged.
+//! The state that all nodes come to agree on: the members, the ring, and the changes that operators have staged.
 //!
-//! [`Cluster`] is a semilattice: [`Cluster::merge`] joins two copies, and the order of merges does not matter. Nodes
-//! that have received the same information therefore have the same state. Nothing here reads a clock. The steps of an
-//! ownership change ([`ring::transition`](crate::ring::Phase)) are a function of the state, so any node can take them,
-//! and all nodes take the same ones.
+//! [`Cluster`] is a semilattice: [`Cluster::merge`] joins two copies, and the order of merges does not matter. So nodes that have received the same information have the same state. Nothing here reads a clock. The [steps](crate::ring::Phase) of an ownership change are a function of the state, so any node can take them, and all take the same ones.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -28,23 +24,21 @@ pub struct Cluster {
     pub members: Members,
     pub ring: Ring,
     pub staged: Register<BTreeMap<NodeId, Change>>,
-    /// A counter that keeps old writes from bringing deleted data back. It rises before nodes remove (reap) tombstones.
-    /// Each replica write carries the fence of its sender. Once all nodes have agreed to a reaping under the new fence, they
-    /// reject every write of its keys that was sent before the fence rose, however late that write arrives.
+    /// A counter that keeps delayed writes from bringing deleted data back.
+    ///
+    /// It is raised before tombstones are reaped, and each replica write carries the fence of its sender. Once all nodes have agreed to reap a key under the new fence, they reject every write of that key that was sent under a lower one, however late it arrives.
     pub fence: u64,
-    /// The N with which the cluster was founded. It must be the same on all members. [`Self::homes_per_key`] returns the present one.
+    /// The N with which the cluster was bootstrapped. It must be the same on all members. [`Self::homes_per_key`] returns the current one.
     pub n: u8,
-    /// The fingerprint of the ring with which the cluster was founded. Clusters that were founded separately cannot be
-    /// merged. `None`: this is a new node that has not heard from the cluster yet.
+    /// The fingerprint of the cluster's first ring. Clusters that were bootstrapped separately cannot be merged. `None` on a joining node that has not heard from the cluster yet.
     pub founding: Option<u64>,
     pub props: BTreeMap<Bucket, Register<Props>>,
     pub types: BTreeMap<Vec<u8>, BucketType>,
-    /// The entries that drivers store in the cluster's state.
+    /// The entries that drivers store in the cluster state.
     pub metadata: Metadata,
 }
 
-/// Nodes compare digests to find out whether they have the same state, and older releases do not know all fields.
-/// Fields that were added later are therefore hashed only if they are not empty.
+/// Nodes compare digests to find out whether they have the same state, but earlier releases lack some fields. So those are hashed only if they are not empty.
 impl Hash for Cluster {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { members, ring, staged, fence, n, founding, props, types, metadata } = self;
@@ -63,7 +57,7 @@ impl Hash for Cluster {
 pub struct ClusterDigest(pub u128);
 
 impl Cluster {
-    /// Returns the first state of a cluster. Every founder is a member.
+    /// Returns the first state of a cluster, whose members are the `founders`.
     pub fn founded(founders: &[NodeId], ring: Ring, n: u8, shares: &BTreeMap<NodeId, Share>) -> Self {
         let member = |node: &NodeId| {
             let share = shares.get(node).cloned().unwrap_or_default();
@@ -80,14 +74,14 @@ impl Cluster {
         Self { members, ring, staged, fence: 0, n, founding, props, types, metadata: Metadata::new() }
     }
 
-    /// Returns the state of a new node. It contains only the founding N and the number of partitions.
+    /// Returns the state of a joining node. It contains only the initial N and the number of partitions.
     pub fn new_node(ring: &Ring, n: u8) -> Self {
         Self { founding: None, ..Self::founded(&[], ring.with_lowest_epoch(), n, &BTreeMap::new()) }
     }
 
-    /// Checks whether this is the state that a founder assumed before the cluster was founded: at most half of the members
-    /// have announced themselves. Releases up to 3bf0cfc save it. If such a node cannot read the ring of its cluster, it
-    /// waits with this state, although the cluster has another one.
+    /// Returns whether this is the state that a founding member assumes before the cluster is bootstrapped: at most half of the members have announced themselves.
+    ///
+    /// Releases up to 3bf0cfc save such a state. If one of them cannot read the ring of its cluster, it keeps waiting with this state, although the cluster has a different one.
     pub(crate) fn is_only_assumed(&self) -> bool {
         // After a restore, the boots of the other members are unknown, but not their names.
         let has_announced_itself =
@@ -96,14 +90,14 @@ impl Cluster {
         members().next().is_some() && 2 * members().filter(has_announced_itself).count() <= members().count()
     }
 
-    /// Two states can be merged only if this returns true.
+    /// Returns whether both states belong to the same cluster. Only then can they be merged.
     pub fn is_same_cluster(&self, other: &Self) -> bool {
         let same_founders =
             self.founding.is_none() || other.founding.is_none() || self.founding == other.founding;
         same_founders && self.has_same_settings(other)
     }
 
-    /// Checks whether N and the number of partitions are the same.
+    /// Returns whether N and the number of partitions are the same.
     pub(crate) fn has_same_settings(&self, other: &Self) -> bool {
         self.n == other.n && self.ring.partitions() == other.ring.partitions()
     }
@@ -144,52 +138,50 @@ impl Cluster {
         statuses.filter(|(node, status)| before.status(*node) != Some(*status)).collect()
     }
 
-    /// Checks whether `node` has left or was removed. Other nodes ignore such a node forever.
+    /// Returns whether `node` has left or was removed. Other nodes ignore such a node forever.
     pub fn is_gone(&self, node: NodeId) -> bool {
         self.members.has_gone() && self.status(node).is_some_and(MemberStatus::is_gone)
     }
 
-    /// Checks whether `node` has reported that it has lost its disk, and still lacks data.
+    /// Returns whether `node` has reported that it lost its disk, and still lacks data.
     pub(crate) fn is_lost(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.lost.value)
     }
 
-    /// Checks whether `home` has gone, but remains a home after the current ring change. Only the next change replaces it,
-    /// so some partitions have fewer live homes until then.
+    /// Returns whether `home` is gone, but is still a home after the current ring change. Some partitions then have fewer live homes until the next change replaces it.
     pub fn awaits_replacement(&self, home: NodeId) -> bool {
         let homes = || self.ring.next_homes().unwrap_or(self.ring.homes());
         self.is_gone(home) && homes().contains(&home)
     }
 
-    /// Checks whether other nodes send requests to `node`.
+    /// Returns whether other nodes send requests to `node`.
     pub fn is_active(&self, node: NodeId) -> bool {
         self.status(node).is_some_and(MemberStatus::is_active)
     }
 
-    /// Returns all nodes except those that have left or were removed, in the order of their IDs.
+    /// Returns all nodes except those that have left or were removed, in ID order.
     pub fn remaining_nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.members.roster().remaining.iter().copied()
     }
 
-    /// Returns the members that other nodes send requests to, in the order of their IDs.
+    /// Returns the members that other nodes send requests to, in ID order.
     pub fn active(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.members.roster().active.iter().copied()
     }
 
-    /// Returns the members that can own partitions, in the order of their IDs. Leaving members cannot.
+    /// Returns the members that can own partitions, in ID order. Leaving members cannot.
     pub fn claimants(&self) -> impl Iterator<Item = NodeId> + '_ {
         let leaving = &self.members.roster().leaving;
         self.active().filter(|node| !leaving.contains(node) || self.stays(*node))
     }
 
-    /// Checks whether every active member has saved this `version` of the ring, or a later one, and has finished all
-    /// requests that used earlier versions.
+    /// Returns whether every active member has saved this `version` of the ring or a later one, and has finished all requests that used earlier versions.
     pub fn all_have_seen(&self, version: RingVersion) -> bool {
         let mut active = self.members.values().filter(|member| member.status.is_active());
         active.all(|member| member.progress.seen >= version)
     }
 
-    /// Checks whether `version` is the latest version of the ring that `node` has saved.
+    /// Returns whether `version` is the latest version of the ring that `node` has saved.
     pub fn has_seen(&self, node: NodeId, version: RingVersion) -> bool {
         self.members.get(&node).is_some_and(|member| member.progress.seen == version)
     }
@@ -212,9 +204,9 @@ impl Cluster {
         missing
     }
 
-    /// Returns the numbers of homes that a key may have, or may have had when it was written. This is only the
-    /// cluster's N if no bucket or bucket type was ever given properties. Otherwise it is every number up to N, because
-    /// the current properties do not tell what the earlier ones were.
+    /// Returns the numbers of homes that a key may have, or may have had when it was written.
+    ///
+    /// If no bucket or bucket type has ever had properties, that is only the cluster's N. Otherwise it is every number up to N, because the earlier properties are not recorded.
     pub fn replica_counts(&self) -> RangeInclusive<u8> {
         self.counts_up_to(self.homes_per_key())
     }
@@ -223,14 +215,14 @@ impl Cluster {
         (if self.props.is_empty() && self.types.is_empty() { n } else { 1 })..=n
     }
 
-    /// Returns the nodes that must fetch each partition before `ring` can come into force.
+    /// Returns the nodes that must fetch each partition before `ring` can take effect.
     pub fn fetches(&self, ring: &Ring) -> Vec<(Partition, Vec<NodeId>)> {
         let counts = self.counts_up_to(ring.n().unwrap_or(self.n));
         let partitions = (0..ring.partitions()).map(Partition);
         partitions.map(|partition| (partition, new_homes(ring, partition, &counts))).collect()
     }
 
-    /// Returns the number of transfers in the current ownership change, and the number of those that are done.
+    /// Returns the number of transfers in the current ownership change, and how many of them have finished.
     pub fn transfers(&self) -> (usize, usize) {
         let mut all = 0;
         let mut done = 0;
@@ -251,8 +243,7 @@ impl Cluster {
 
     /// Takes every step of an ownership change that this state allows. All nodes take the same ones.
     pub(super) fn take_steps(&mut self) {
-        // After a step, the next one usually has to wait, because no node has saved the new ring yet. Steps that move
-        // no partition are an exception. The limit of 8 is more than the steps of two commits.
+        // After a step, the next one usually has to wait, because no node has saved the new ring yet. Steps that move no partition are an exception. The limit of 8 exceeds the steps of two commits.
         for _ in 0..8 {
             let Some(next) = self.next_ring() else { break };
             self.ring = next;
@@ -277,11 +268,11 @@ impl Cluster {
         }
     }
 
-    /// Checks whether the set of homes differs from the members that can own partitions. This has two causes. A commit
-    /// during an ownership change chooses no homes. If operators commit two changes at the same time,
-    /// the ring of one of them is lost, and with it perhaps a higher N.
+    /// Returns whether the ring has yet to catch up with the members that can own partitions.
     ///
-    /// Members that have gone are replaced in any case. Leaving members stay homes as long as too few others remain.
+    /// That has two causes. A commit during an ownership change assigns no homes. And of two concurrent commits, one loses its ring, and with it perhaps a higher N.
+    ///
+    /// Members that are gone are always replaced. Leaving members stay homes as long as too few others remain.
     fn has_pending_change(&self) -> bool {
         let n = self.wanted_n();
         if self.claimants().eq(self.ring.members().iter().copied()) {
@@ -295,11 +286,9 @@ impl Cluster {
             && self.member_with_old_release().is_none()
     }
 
-    /// Checks whether every node has fetched what it needs before gets can depend on it. Releases up to 3bf0cfc fetch
-    /// nothing if a home only moves up in the order of homes, and do not wait for that. A member with such a release
-    /// may therefore take this step for all others: a step always turns one ring into the same next ring, and
-    /// [`merge`](Self::merge) adopts the later of two rings. Until a newer node has fetched everything, its "not found"
-    /// does not count as a vote.
+    /// Returns whether every node has fetched what it needs before gets can depend on it.
+    ///
+    /// Releases up to 3bf0cfc neither fetch nor wait if a home only moves up in the order of homes. A member on such a release may therefore take this step early for all others, because a step always produces the same next ring, and [`merge`](Self::merge) adopts the later of two. So a newer node's "not found" does not count until it has fetched everything.
     fn all_have_received(&self) -> bool {
         let counts = self.replica_counts();
         // Nodes fetch their partitions in order, so a missing one is found sooner from the end.
@@ -310,10 +299,9 @@ impl Cluster {
         })
     }
 
-    /// Returns a member that cannot read rings that list all homes of each partition. Until it is upgraded, only its own
-    /// release can change the ring, because the ring must stay one that it can read.
+    /// Returns a member that cannot read rings that list all homes of each partition. Until it is upgraded, only its own release can change the ring, so that it stays readable.
     ///
-    /// Once there is such a ring, there are no members with an old release any more, and none can join.
+    /// Once such a ring exists, no member runs an old release, and none can join.
     pub(super) fn member_with_old_release(&self) -> Option<NodeId> {
         if self.n == 1 || !self.ring.lists_only_owners() {
             return None;
@@ -321,8 +309,7 @@ impl Cluster {
         self.active().find(|node| !self.members[node].contact.value.capabilities().reads_homes)
     }
 
-    /// Returns the homes of all partitions according to the current shares of the members, with few changes to `before`.
-    /// Both lists have the form of [`Ring::homes`].
+    /// Returns the homes of all partitions according to the members' current shares, changing little in `before`. Both lists have the format of [`Ring::homes`].
     pub(super) fn claim_homes(&self, before: &[NodeId], flaw: Option<Flaw>) -> Vec<NodeId> {
         let claimants: Vec<Claimant> =
             self.claimants().map(|node| self.members[&node].share.value.claimant(node)).collect();
@@ -339,9 +326,9 @@ impl Cluster {
     }
 }
 
-/// Returns the nodes that become homes of keys in `partition`, for every number of homes in `counts`. Each number of
-/// homes has to be checked separately. For example, a node may move up from second home to first home. It can then lack
-/// the keys of buckets with `n_val = 1`, although it was a home of the partition before.
+/// Returns the nodes that become homes of keys in `partition`, for any number of homes in `counts`.
+///
+/// Each number has to be checked separately. For example, a node that moves up from second home to first can lack the keys of buckets with `n_val = 1`, although it was already a home of the partition.
 fn new_homes(ring: &Ring, partition: Partition, counts: &RangeInclusive<u8>) -> Vec<NodeId> {
     let mut nodes: Vec<NodeId> = counts.clone().flat_map(|n| ring.gaining_homes(partition, n)).collect();
     nodes.sort_unstable();

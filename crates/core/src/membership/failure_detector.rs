@@ -1,8 +1,6 @@
 //! Connects the cluster's failure detector ([`Swim`](super::swim)) to the node.
 //!
-//! SWIM adds to what this node finds out by itself ([`Liveness`](super::Liveness)). If other members have found that a
-//! peer is down, this node need not wait for the peer's answers first. A message that arrives directly from a peer
-//! overrules both.
+//! SWIM complements what this node observes itself ([`Liveness`](super::Liveness)). If other members have found that a peer is down, this node need not wait for its own requests to time out. A message directly from the peer overrides both.
 
 use alloc::vec::Vec;
 
@@ -28,8 +26,8 @@ impl FailureDetector {
     /// Watches the active members, or none if this node is not an active member itself.
     pub fn on_members_changed(&mut self, cx: &mut Cx) {
         let cluster = &cx.env.cluster;
-        let takes_part = cluster.is_active(cx.me());
-        let members: Vec<NodeId> = if takes_part { cluster.active().collect() } else { Vec::new() };
+        let is_active = cluster.is_active(cx.me());
+        let members: Vec<NodeId> = if is_active { cluster.active().collect() } else { Vec::new() };
         self.run(cx, |swim, now, effects| swim.set_members(now, &members, effects));
     }
 

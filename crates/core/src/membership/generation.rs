@@ -1,8 +1,6 @@
-//! Decides which member a name means. This module has no side effects.
+//! Resolves a node's name to a member. This module has no side effects.
 //!
-//! The id of a member follows from its name, and an id that has gone never returns. So a node that finds its name gone, and has no
-//! data, takes the name of its next *generation*: `n4` becomes `n4~2`. To the protocol, that is a new node. Configurations,
-//! certificates and operators go on saying `n4`.
+//! A member's ID is derived from its name, and an ID that has left or was removed never returns. So a node that finds its name gone, and has no data, takes the name of its next *generation*: `n4` becomes `n4~2`. To the protocol, that is a new node. Configurations, certificates and operators keep using `n4`.
 
 use alloc::format;
 use alloc::string::String;
@@ -12,7 +10,7 @@ use crate::id::NodeId;
 use crate::internal::Message;
 use crate::message::LivenessMessage;
 
-/// Returns `name` without the number of its generation.
+/// Returns `name` without its generation number.
 pub fn base_name(name: &str) -> &str {
     let is_generation = |(_, number): &(&str, &str)| number.parse::<u32>().is_ok_and(|number| number > 1);
     name.rsplit_once('~').filter(is_generation).map_or(name, |(base, _)| base)
@@ -20,11 +18,11 @@ pub fn base_name(name: &str) -> &str {
 
 /// Returns the member that an operator means by `name`: its latest known generation, unless `name` has a number itself.
 pub fn member_name(name: &str, is_known: impl Fn(&str) -> bool) -> String {
-    let latest = generations(name).take_while(|it| name == base_name(name) && is_known(it)).last();
+    let latest = generations(name).take_while(|candidate| name == base_name(name) && is_known(candidate)).last();
     latest.unwrap_or_else(|| name.into())
 }
 
-/// Returns the first generation of `name` that has not gone.
+/// Returns the first generation of `name` that is not gone.
 pub fn next_name(name: &str, is_gone: impl Fn(&str) -> bool) -> String {
     generations(base_name(name)).find(|name| !is_gone(name)).expect("the members are finite")
 }
@@ -34,35 +32,34 @@ fn generations(base: &str) -> impl Iterator<Item = String> {
 }
 
 impl Cluster {
-    /// Returns the id for [`member_name`].
+    /// Returns the ID for [`member_name`].
     pub fn member_id(&self, name: &str) -> NodeId {
-        NodeId::from_name(&member_name(name, |it| self.members.contains_key(&NodeId::from_name(it))))
+        NodeId::from_name(&member_name(name, |candidate| self.members.contains_key(&NodeId::from_name(candidate))))
     }
 
     /// Returns the [`next_name`] in this cluster.
     pub fn next_name(&self, name: &str) -> String {
-        next_name(name, |it| self.is_gone(NodeId::from_name(it)))
+        next_name(name, |candidate| self.is_gone(NodeId::from_name(candidate)))
     }
 }
 
-/// The node that a caller has reached, compared with the one that it has called.
+/// The node that a caller has reached, compared with the one that it meant to call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Callee {
     Intended,
-    /// The caller has the name from its configuration, or the called node has lost its generation with its disk.
+    /// The caller has the name from its configuration, or the called node lost its generation number with its disk.
     OtherGeneration,
 }
 
 impl Callee {
-    /// Returns `None` if the node with the name `own` must refuse the call.
+    /// Returns `None` if the node named `own` must reject the call.
     pub fn of(called: &str, own: &str) -> Option<Self> {
         let callee = if called == own { Self::Intended } else { Self::OtherGeneration };
         (base_name(called) == base_name(own)).then_some(callee)
     }
 
-    /// Another generation takes only the messages by which both sides learn who the members are. It must not store or vote in
-    /// the place of the intended one.
+    /// Returns whether the called node accepts `message`. Another generation only accepts those by which both sides learn who the members are. It must not store data or vote in place of the intended one.
     #[doc(hidden)]
     pub fn accepts(self, message: &Message) -> bool {
         self == Self::Intended

@@ -1,7 +1,6 @@
-//! Spreads the cluster's state by gossip.
+//! Spreads the cluster state by gossip.
 //!
-//! In every interval, a node sends the digest of its state to one random peer. If the digests differ, the two nodes
-//! exchange their whole states. Soon after a change, a node sends its new state to a few peers, and these pass it on.
+//! In every interval, a node sends the digest of its state to one random peer. If the digests differ, the two exchange their full states. Soon after a change, a node also sends its new state to a few peers, which pass it on.
 //!
 //! Gossip also carries the questions and answers by which a node checks its disk after a [start](crate::startup).
 
@@ -34,7 +33,7 @@ use crate::time::Instant;
 
 /// The number of peers to which a node sends a new state.
 const FAN_OUT: usize = 3;
-/// While the node waits for something, it gossips this many times as often.
+/// While the node is waiting for something, it gossips this many times as often.
 const FAST_GOSSIP_FACTOR: u32 = 8;
 
 pub(crate) fn admin_reply(cx: &mut Cx, call: CallId, result: Result<Option<Plan>, PlanError>) {
@@ -47,16 +46,15 @@ pub(crate) struct Gossip {
     /// How much the peers' stores contained, which they ask for after a start.
     marks: StoreMarks,
     timer: Option<Instant>,
-    /// This is true if the state has changed since it was last sent to a peer.
+    /// Whether the state has changed since it was last sent to a peer.
     has_news: bool,
     saved: SavedState,
     saving: Option<SavedState>,
-    /// The number of changes of the state since the start.
+    /// The number of changes to the state since this node started.
     revision: u64,
-    /// Operators' calls that wait until the revision with their change is on the disk.
+    /// Operators' calls that wait until the revision with their change is on disk.
     unanswered_calls: Vec<(CallId, Option<Plan>, u64)>,
-    /// This node leaves as soon as its running requests have ended. It refuses new requests, because otherwise some
-    /// request might always be running.
+    /// Whether this node leaves as soon as its running requests have finished. It rejects new ones, or it might never be idle.
     is_closing: bool,
     /// The peers that have sent requests, and whose states this node has not seen yet.
     peers_to_greet: BTreeSet<NodeId>,
@@ -86,14 +84,14 @@ impl SavedState {
     }
 }
 
-/// The work in progress that can delay changes of this node's membership.
+/// The work in progress that can delay a change in this node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WorkInProgress {
     /// The oldest version of the ring that a running request uses.
     pub oldest_ring: Option<RingVersion>,
-    /// This is true if the node forwards or coordinates a put. Even one that has responded may yet store a hint.
+    /// Whether the node is forwarding or coordinating a put. Even one that has responded may still store a hint.
     pub has_puts: bool,
-    /// This is true if the node has no data to hand over, no hints to deliver, and no storage work besides its routine scans.
+    /// Whether the node has no data to hand off, no hints to deliver, and no storage work besides its routine scans.
     pub is_drained: bool,
 }
 
@@ -102,14 +100,12 @@ impl Gossip {
         self.marks.note(node, mark);
     }
 
-    /// Checks whether this node serves clients. It has to take part, and must be an active member that is not about to
-    /// leave.
+    /// Returns whether this node serves clients: it has finished starting, and is an active member that is not about to leave.
     pub fn serves(&self, env: &Env, startup: &Startup) -> bool {
         startup.is_serving() && !self.is_closing && env.cluster.is_active(env.config.node)
     }
 
-    /// Checks whether the state was sent and saved, no ring change is in progress, and this node has reported that it
-    /// uses the current ring. A leaving member that is no home any more has yet to report that it has left.
+    /// Returns whether the state has been sent and saved, no ring change is in progress, and this node has reported that it uses the current ring. A leaving member that is no longer a home is not idle, because it has yet to report that it has left.
     pub fn is_idle(&self, cluster: &Cluster, me: NodeId) -> bool {
         let seen = cluster.members.get(&me).map(|member| member.progress.seen);
         !self.has_news
@@ -131,8 +127,7 @@ impl Gossip {
                 cx.out.push(Output::Contact { node: *node, contact: member.contact.value.clone() });
             }
         }
-        // A disk that contains the cluster's state may be an old copy. Until this has been ruled out, do not tell the
-        // others about this boot.
+        // A disk with a cluster state may be a stale copy. Do not announce this boot until that has been ruled out.
         if cx.env.boot.cluster.is_none() {
             self.update_own_entry(cx);
         }
@@ -144,7 +139,7 @@ impl Gossip {
         self.rearm(cx);
     }
 
-    /// Updates this node's own entry in the cluster's state: its contact, and the current boot of its store.
+    /// Updates this node's entry in the cluster state: its contact, and the current boot of its store.
     fn update_own_entry(&mut self, cx: &mut Cx) {
         let me = cx.me();
         let config = &cx.env.config;
@@ -162,7 +157,7 @@ impl Gossip {
         });
     }
 
-    /// Changes the cluster's state, takes the steps that follow from that, and gossips the result.
+    /// Changes the cluster state, takes the steps that follow from that, and gossips the result.
     pub fn change<R>(&mut self, cx: &mut Cx, change: impl FnOnce(&mut Cluster) -> R) -> R {
         let mut changed = Cluster::clone(&cx.env.cluster);
         let result = change(&mut changed);
@@ -223,12 +218,12 @@ impl Gossip {
         }
     }
 
-    /// Returns whether this node would remember `fence` after a crash. Only then may it agree to a reaping under it.
+    /// Returns whether this node would remember `fence` after a crash. Only then may it agree to reap under it.
     pub fn has_saved_fence(&self, fence: u64) -> bool {
         self.saved.fence >= fence
     }
 
-    /// Records that tombstones are about to be reaped under `fence`, and tells their `homes`.
+    /// Records that tombstones are about to be reaped under `fence`, and notifies their `homes`.
     pub fn announce_reaping(&mut self, cx: &mut Cx, fence: u64, homes: BTreeSet<NodeId>) {
         if fence > cx.env.cluster.reaping_fence() {
             self.change(cx, |cluster| cluster.record_reaping(fence));
@@ -237,27 +232,26 @@ impl Gossip {
         }
     }
 
-    /// Checks whether the disk knows of the last reaping. Until then, tombstones must stay: they are all that keeps an
-    /// old copy from bringing their keys back after a power cut.
+    /// Returns whether the fence of the last reaping is on disk. Until then the tombstones must stay, because after a power failure nothing else would keep a stale disk from bringing their keys back.
     pub fn has_saved_reaping(&self, env: &Env) -> bool {
         self.saved.reaping_fence >= env.cluster.reaping_fence()
     }
 
-    /// Takes over the fence that `from` has named.
+    /// Adopts the fence that `from` has reported.
     pub fn adopt_fence(&mut self, cx: &mut Cx, from: NodeId, fence: u64) {
         if fence > cx.env.cluster.fence && self.has_compared_with(cx, from) {
             self.raise_fence(cx, fence);
         }
     }
 
-    /// Does nothing if the fence is higher already. Gossip tells the other nodes.
+    /// Raises the fence, unless it is already as high. Gossip spreads it to the other nodes.
     pub fn raise_fence(&mut self, cx: &mut Cx, fence: u64) {
         if fence > cx.env.cluster.fence {
             self.change(cx, |cluster| cluster.fence = cluster.fence.max(fence));
         }
     }
 
-    /// Answers an operator's call once the changed state is on the disk and survives a crash of this node.
+    /// Answers an operator's call once the changed state is on disk.
     pub fn answer_when_saved(&mut self, cx: &mut Cx, call: CallId, plan: Option<Plan>) {
         if self.saved == SavedState::of(cx, self.revision) {
             return admin_reply(cx, call, Ok(plan));
@@ -266,7 +260,7 @@ impl Gossip {
         self.save(cx);
     }
 
-    /// Reports to the other members that this node durably holds `partition`, as the ring on its disk demands.
+    /// Reports to the other members that this node has durably stored `partition`, as its saved ring requires.
     pub fn report_received(&mut self, cx: &mut Cx, partition: Partition) {
         let me = cx.me();
         cx.event(Event::PartitionReceived { partition });
@@ -277,7 +271,7 @@ impl Gossip {
 
     pub fn on_message(&mut self, cx: &mut Cx, from: NodeId, message: MembershipMessage) {
         if cx.env.cluster.is_gone(from) {
-            // The sender may not know that it has left, or may have been started again. Send it the current state.
+            // The sender may not know that it has left, or may have been restarted. Send it the current state.
             if let MembershipMessage::Digest { digest, ready }
             | MembershipMessage::Greeting { digest, ready, .. } = message
                 && (digest != cx.env.cluster_digest || !ready)
@@ -288,14 +282,13 @@ impl Gossip {
         }
         match message {
             MembershipMessage::Digest { digest, ready } => {
-                // This message does not say whether the peer holds all its data. The cluster's state does.
+                // This message does not say whether the peer has all its data, but the cluster state does.
                 let is_lost = cx.env.cluster.is_lost(from);
                 self.on_digest(cx, from, digest, PeerData::reported(ready, !is_lost), None);
             }
             MembershipMessage::Greeting { digest, ready, whole, mine, yours } => {
                 if !ready && cx.startup.is_serving() {
-                    // The peer waits until others report what they remember of its store. Send this even if the digests
-                    // differ, because `on_digest` then sends only the cluster's state.
+                    // The peer is waiting to hear what others remember of its store. Send that even if the digests differ, because `on_digest` then sends only the cluster state.
                     self.send_digest(cx, from);
                 }
                 self.marks.note(from, mine);
@@ -325,14 +318,12 @@ impl Gossip {
         cx.startup.note_heard(from);
         let ready = data != PeerData::Undecided;
         if digest != cx.env.cluster_digest {
-            // A node that waits on an empty disk has only assumptions about the cluster. A peer that takes part knows
-            // better, and sends its state as soon as it hears from this node.
+            // A node that is starting on an empty disk has only assumptions about the cluster. A serving peer knows better, and sends its state as soon as it hears from this node.
             let is_assumed = cx.startup.is_checking_new_disk(cx.env);
             if !(is_assumed && ready) {
                 self.send_state(cx, from);
             } else if !self.all_peers(cx).contains(&from) {
-                // The peer has joined since the cluster was founded, so this node does not know it and has not sent it
-                // anything. All peers that this node knows may have left.
+                // The peer joined after the bootstrap, so this node does not know it, and has sent it nothing. All peers that this node knows may have left.
                 self.send_digest(cx, from);
             }
         } else {
@@ -378,15 +369,12 @@ impl Gossip {
             self.change(cx, Cluster::void_stamps);
         }
         if is_lost || is_recovering_stale_disk {
-            // Do this after the merge. The state of the peers may contain this node's earlier contact, and its report
-            // about an earlier loss, with higher counts than in the state before the merge. They must not replace the
-            // new ones.
+            // This must come after the merge. The peers' state may contain this node's earlier contact, and its report of an earlier loss, with higher counts than this node had. Those must not replace the new ones.
             self.update_own_entry(cx);
             cx.env.needs_recovery |= is_lost;
             self.set_lost(cx, true);
         }
-        // A node that takes part answers one that still waits. Two waiting nodes must not answer each other, because
-        // they would never stop.
+        // A serving node answers one that is still starting. Two starting nodes must not answer each other, because they would never stop.
         let is_news = (differs || is_lost) && *cx.env.cluster != *theirs && !keeps_own_on_tie;
         if (is_news && (is_lost || self.may_answer_state(cx, from))) || (!ready && cx.startup.is_serving()) {
             self.send_state(cx, from);
@@ -394,8 +382,7 @@ impl Gossip {
         self.serve_if_cleared(cx, Some(data));
     }
 
-    /// Allows one answer to each peer in each interval. While the state changes faster than a round trip, every answer is out of date
-    /// when it arrives and would be answered in turn, so the exchanges would pile up until the link is full.
+    /// Allows one answer per peer and interval. While the state changes faster than a round trip, every answer is outdated on arrival and would be answered in turn, until the link is saturated.
     fn may_answer_state(&mut self, cx: &Cx, from: NodeId) -> bool {
         if cx.time().since(self.answered_since) >= cx.env.config.gossip_interval {
             self.answered_since = cx.time();
@@ -437,9 +424,9 @@ impl Gossip {
         self.rearm(cx);
     }
 
-    /// Saves the state, unless it is on the disk already. With a new disk, the node saves nothing until it has heard
-    /// from the cluster. Otherwise, the next start would find a cluster state on the disk. The node would then not
-    /// notice any more that the disk may have replaced a lost one.
+    /// Saves the state, unless it is already on disk.
+    ///
+    /// On a new disk, the node saves nothing until it has heard from the cluster. Otherwise the next start would find a cluster state, and would not notice that the disk may have replaced a lost one.
     pub fn save(&mut self, cx: &mut Cx) {
         if cx.startup.is_checking_new_disk(cx.env) {
             return;
@@ -472,8 +459,7 @@ impl Gossip {
         self.gossip_soon(cx);
     }
 
-    /// Reports a version of the ring once it is on the disk and no request uses an older one. Reports that this node
-    /// has left, once it has nothing left to hand over.
+    /// Reports a version of the ring once it is on disk and no request uses an older one. Reports that this node has left once it has nothing more to hand off.
     fn report_progress(&mut self, cx: &mut Cx, work: WorkInProgress) {
         let me = cx.me();
         let version = cx.env.cluster.ring.version();
@@ -528,17 +514,16 @@ impl Gossip {
         peers.into_iter().for_each(|node| self.send_digest(cx, node));
     }
 
-    /// Sends `node` the digest of the cluster's state. Once this node knows how much its own store holds, it also sends
-    /// what it remembers of the store of `node`.
+    /// Sends `node` the digest of the cluster state. Once this node knows how much its own store contains, it adds what it remembers of the store of `node`.
     fn send_digest(&self, cx: &mut Cx, node: NodeId) {
         let digest = cx.env.cluster_digest;
         let ready = cx.startup.is_serving();
         let is_lost = cx.env.cluster.is_lost(cx.me());
         let message = match cx.startup.own_mark() {
             Some(mine) => {
-                let whole = ready && !is_lost;
+                let is_complete = ready && !is_lost;
                 let yours = self.marks.of(node);
-                MembershipMessage::Greeting { digest, ready, whole, mine, yours }
+                MembershipMessage::Greeting { digest, ready, whole: is_complete, mine, yours }
             }
             None => MembershipMessage::Digest { digest, ready },
         };
@@ -572,7 +557,7 @@ impl Gossip {
         assert!(node.has_timer(self.timer, Timer::Gossip), "gossip has no timer");
         assert!(
             self.saved.revision <= self.revision,
-            "the saved state of the cluster is newer than the present one"
+            "the saved cluster state is newer than the current one"
         );
         if self.saving.is_some() {
             assert!(

@@ -1,4 +1,4 @@
-//! Facts about the cluster's past that must outlive a restart of all nodes.
+//! Facts about the cluster's history that must survive a restart of all nodes.
 
 use alloc::vec::Vec;
 

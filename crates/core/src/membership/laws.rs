@@ -1,5 +1,4 @@
-//! Tests the laws of the cluster's state, with random histories of a few nodes. Operators commit on different nodes,
-//! gossip arrives in any order, and members save rings and fetch partitions.
+//! Property tests of the cluster state, on random histories of a few nodes. Operators commit on different nodes, gossip arrives in any order, and members save rings and fetch partitions.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -31,7 +30,7 @@ enum Step {
     Gossip { from: u8, to: u8 },
     /// A node saves the ring that it knows, and fetches the partitions that it has to fetch.
     CatchUp { at: u8 },
-    /// A node restarts with this release. This has an effect only in a cluster that an earlier release has founded.
+    /// A node restarts on this release. This only has an effect in a cluster that an earlier release bootstrapped.
     Upgrade { at: u8 },
 }
 
@@ -68,10 +67,10 @@ impl World {
         Self((0..NODES).map(|_| founded.clone()).collect())
     }
 
-    /// Returns a cluster that an earlier release has founded, and in which no node is upgraded.
+    /// Returns a cluster that an earlier release bootstrapped, and in which no node has been upgraded.
     fn of_earlier_release() -> Self {
         let mut world = Self::new();
-        let owners = (0..8).map(|at| NodeId(at % FOUNDERS + 1)).collect();
+        let owners = (0..8).map(|index| NodeId(index % FOUNDERS + 1)).collect();
         let ring = Ring::from_parts(RingEpoch::FIRST, owners, None).unwrap();
         for cluster in &mut world.0 {
             cluster.ring = ring.clone();
@@ -96,7 +95,7 @@ impl World {
                     _ => Change::Replace { with: node_id(change % NODES as u8), departure: Departure::Dead },
                 };
                 let cluster = &mut self.0[usize::from(at)];
-                // An impossible change is refused. It changes at most the list of staged changes.
+                // An impossible change is rejected, and affects at most the list of staged changes.
                 if cluster.stage(node_id(at), node_id(node), change).is_err()
                     || cluster.commit(node_id(at), None, None).is_err()
                 {
@@ -151,7 +150,7 @@ impl World {
         }
     }
 
-    /// Lets all nodes gossip until no state changes any more. It returns `false` if this does not end.
+    /// Lets all nodes gossip until their states stop changing. Returns `false` if they never do.
     fn gossip(&mut self) -> bool {
         for _ in 0..40 {
             let before = self.0.clone();
@@ -167,8 +166,7 @@ impl World {
     }
 }
 
-/// Checks whether gets of `reader` find the puts of `writer` in `partition`, for every number of homes of a key. For
-/// this, the homes that `reader` asks must include all homes of one of the sets that `writer` writes to.
+/// Returns whether the gets of `reader` find the puts of `writer` in `partition`, for any number of homes. That requires `reader` to ask all homes of one of the sets that `writer` writes to.
 fn gets_find_puts(reader: &Cluster, writer: &Cluster, partition: Partition) -> bool {
     (1..=N).all(|n| {
         let read = reader.ring.partition_placement(partition, n).list;
@@ -196,9 +194,7 @@ cartwheel_laws::laws! {
         merged(&both, &world.0[0]) == both && merged(&both, &world.0[1]) == both && merged(&both, &both) == both
     }
 
-    /// Operators commit changes on any side of a partition. Gossip must then lead all nodes to the same ring, with no
-    /// ownership change in progress. Exactly the members that are not leaving must be homes, unless the operators
-    /// together have left too few of them.
+    /// Operators commit changes on any side of a partition. Gossip must then lead all nodes to the same ring, with no ownership change in progress. The homes must be exactly the members that are not leaving, unless the operators have left too few of those.
     fn gossip_leads_all_nodes_to_one_ring(steps: Vec<Step>) -> bool {
         let mut world = World::run(&steps);
         let has_ended = world.gossip();
@@ -242,8 +238,7 @@ cartwheel_laws::laws! {
         })
     }
 
-    /// While nodes are upgraded one by one, operators may commit changes. No member may get a ring that it cannot read.
-    /// When all are upgraded, the partitions of former members must move to others.
+    /// Operators may commit changes during a rolling upgrade. No member may get a ring that it cannot read. Once all are upgraded, the partitions of former members must move to others.
     fn a_ring_lists_all_homes_only_when_all_members_can_read_it(steps: Vec<Step>) -> bool {
         let mut world = World::of_earlier_release();
         let can_be_read = steps.iter().all(|step| {
@@ -263,7 +258,7 @@ cartwheel_laws::laws! {
             && (first.claimants().next().is_none() || first.ring.members().iter().all(is_kept))
     }
 
-    /// Whatever has happened before, a cancel leaves the homes as they were, and a join leads to the homes that its plan shows.
+    /// Whatever has happened before, a cancellation restores the old homes, and a join leads to the homes that its plan shows.
     fn a_leave_can_be_cancelled_or_given_another_node(steps: Vec<Step>, leaver: u8, is_cancelled: bool) -> bool {
         let mut world = World::run(&steps);
         world.gossip();
@@ -324,8 +319,7 @@ fn a_home_that_moves_up_fetches_where_keys_may_have_fewer_homes() {
     assert_eq!((*partition, from.as_slice()), (Partition(0), &[NodeId(1), NodeId(2)][..]));
 }
 
-/// After a member has gone, every node can plan the same change. If nodes of two releases choose different homes, all
-/// nodes must still agree on one ring.
+/// Once a member is gone, every node can plan the same change. If nodes on two releases choose different homes, all must still agree on one ring.
 #[test]
 fn two_releases_that_choose_different_homes_agree_on_one_ring() {
     let mut world = World::new();
@@ -368,7 +362,7 @@ fn a_node_that_joins_while_a_leaving_member_is_removed_gets_partitions() {
     assert_eq!(world.0[0].ring.members(), [1, 2, 4].map(NodeId));
 }
 
-/// A member with an earlier release keeps the ring as it is, but dead members can always be removed.
+/// A member on an earlier release freezes the ring, but dead members can always be removed.
 #[test]
 fn members_do_not_change_until_all_are_upgraded() {
     let mut world = World::of_earlier_release();

@@ -1,4 +1,4 @@
-//! Suspects peers that do not answer requests (section 4.8.3 of the Dynamo paper).
+//! The local failure detector, which suspects peers that do not answer requests (section 4.8.3 of the Dynamo paper).
 //!
 //! Each node decides this for itself: if A gets no answers from B, A uses other nodes, even if C can still reach B. A
 //! wrong suspicion costs a hint, but never loses a write.
@@ -18,7 +18,7 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(crate) struct Liveness {
     peers: NodeMap<Peer>,
-    /// This is true if the timer for the next pings is armed.
+    /// Whether the timer for the next pings is armed.
     pub is_probing: bool,
 }
 
@@ -26,15 +26,15 @@ pub(crate) struct Liveness {
 struct Peer {
     /// The number of requests that the peer has not answered since its last message.
     missed_requests: u32,
-    /// The time at which the first of those requests was sent.
+    /// When the first of those requests was sent.
     first_missed_at: Instant,
     last_heard: Instant,
     /// The longest recent round trip that the link has reported.
     round_trip: Duration,
-    /// The time since which the link has been unable to connect. The peer's own connection may still work.
+    /// Since when the link has been unable to connect. The peer's own connection may still work.
     unconnected_since: Option<Instant>,
     is_suspected: bool,
-    /// The number of times that the peer was pinged since it is suspected.
+    /// How often the peer has been pinged since it became suspected.
     pings: u32,
 }
 
@@ -44,7 +44,7 @@ impl Liveness {
         Self { peers: peers.collect(), is_probing: false }
     }
 
-    /// Forgets the suspicions of nodes that are not in `members`.
+    /// Sets the peers, and forgets the nodes that are not in `members`.
     pub fn set_peers(&mut self, me: NodeId, members: impl Iterator<Item = NodeId>) {
         let known = core::mem::take(&mut self.peers);
         let peer = |member: NodeId| (member, known.get(member).copied().unwrap_or_default());
@@ -55,8 +55,7 @@ impl Liveness {
         self.peers.get(node).is_some_and(|peer| peer.is_suspected)
     }
 
-    /// Returns whether `node` has also had the time to answer a ping since it is suspected. A suspicion alone can come from a few
-    /// slow replies.
+    /// Returns whether `node` is suspected, and has since had time to answer a ping. A suspicion alone can be due to a few slow replies.
     pub fn ignores_pings(&self, node: NodeId) -> bool {
         self.peers.get(node).is_some_and(|peer| peer.pings >= 2)
     }
@@ -70,13 +69,12 @@ impl Liveness {
         self.peers.get(node).map_or(Instant(0), |peer| peer.last_heard)
     }
 
-    /// Returns the peers from which no message has arrived since this node started.
+    /// Returns the peers that this node has not heard from since it started.
     pub fn unheard(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.peers.entries().iter().filter(|(_, peer)| peer.last_heard == Instant(0)).map(|(node, _)| *node)
     }
 
-    /// Records a message from `node`, which proves that the node is up. The function returns whether it was suspected
-    /// before.
+    /// Records a message from `node`, which proves that it is up. Returns `true` if it was suspected.
     pub fn heard(&mut self, node: NodeId, now: Instant) -> bool {
         let Some(peer) = self.peers.get_mut(node) else { return false };
         peer.last_heard = now;
@@ -105,8 +103,9 @@ impl Liveness {
         }
     }
 
-    /// Records that `node` has not answered a request during `wait`, and returns whether the node has become suspected now. The
-    /// request does not count if a message from the node has arrived meanwhile. No silence shorter than `patience` is suspicious.
+    /// Records that `node` has not answered a request during `wait`. Returns `true` if that makes it suspected.
+    ///
+    /// The request does not count if a message from the node has arrived in the meantime, and a silence shorter than `patience` is never suspicious.
     pub fn missed(
         &mut self,
         node: NodeId,
@@ -127,7 +126,7 @@ impl Liveness {
         peer.is_suspected
     }
 
-    /// Suspects `node`, because other members do. The function returns whether it was not suspected before.
+    /// Suspects `node`, because other members do. Returns `true` if it was not already suspected.
     pub fn declared_down(&mut self, node: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(node) else { return false };
         !core::mem::replace(&mut peer.is_suspected, true)

@@ -1,4 +1,4 @@
-//! Defines the entry of one member in the cluster's state.
+//! One member's entry in the cluster state.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -10,24 +10,24 @@ use crate::id::{NodeId, StoreId};
 use crate::order::compare_bytes;
 use crate::ring::{Claimant, Partition, RingVersion};
 
-/// Each field only moves forward in its own order, so copies can be merged in any order.
+/// One member's entry in the cluster state. Each field only moves forward, so copies can be merged in any order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Member {
-    /// This remains `Leaving` after a cancelled leave. [`Cluster::status`](super::Cluster::status) has the status in force.
+    /// Stays `Leaving` after a cancelled leave. [`Cluster::status`](super::Cluster::status) returns the effective status.
     pub status: MemberStatus,
-    /// The member itself writes this register.
+    /// Written by the member itself.
     pub contact: Register<Contact>,
-    /// Operators write this register.
+    /// Written by operators.
     pub share: Register<Share>,
-    /// The member's progress in the current ownership change. The member itself writes it.
+    /// The member's progress in the current ownership change. Written by the member itself.
     pub progress: Progress,
     /// The latest boot of each store that the member has run on.
     pub boots: BTreeMap<StoreId, LastBoot>,
-    /// This is true if the member has lost its disk and still lacks data. The member itself writes this register.
+    /// Whether the member has lost its disk and still lacks data. Written by the member itself.
     pub lost: Register<bool>,
 }
 
-/// A status only moves forward, unless a leave is cancelled: a node that has left or was removed never returns under the same ID.
+/// A member's status. It only moves forward, unless a leave is cancelled: a node that has left or was removed never returns under the same ID.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MemberStatus {
     /// The node has announced itself, and waits for an operator to let it join.
@@ -35,21 +35,21 @@ pub enum MemberStatus {
     Joining,
     /// The node owns its share of the partitions.
     Member,
-    /// The node moves its partitions to other members.
+    /// The node is moving its partitions to other members.
     Leaving,
-    /// The node has left. It had no data or hints for other nodes any more.
+    /// The node has left, after handing off all its data and hints.
     Left,
     /// An operator has declared the node dead.
     Removed,
 }
 
 impl MemberStatus {
-    /// Checks whether other nodes send requests to this node.
+    /// Returns whether other nodes send requests to this node.
     pub fn is_active(self) -> bool {
         matches!(self, Self::Member | Self::Leaving)
     }
 
-    /// Checks whether the node has left or was removed. Other nodes ignore such a node forever.
+    /// Returns whether the node has left or was removed. Other nodes ignore such a node forever.
     pub fn is_gone(self) -> bool {
         matches!(self, Self::Left | Self::Removed)
     }
@@ -67,12 +67,11 @@ impl fmt::Display for MemberStatus {
     }
 }
 
-/// The name and address of a member. The core passes them on, and only adds a field of its own to the address.
+/// The name and address of a member. The core does not interpret them, but appends its own fields to the address.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Contact {
     pub name: String,
-    /// The address at which the member listens to peers, in the format of the driver. The core appends
-    /// fields such as `,ring=homes`, so the driver must ignore what follows a comma if it does not know it.
+    /// The address at which the member listens for peers, in the driver's format. The core appends fields such as `,ring=homes`, so the driver must ignore unknown fields after a comma.
     pub address: String,
 }
 
@@ -89,7 +88,7 @@ impl PartialOrd for Contact {
     }
 }
 
-/// Determines how much data a member keeps, and which members may fail together with it.
+/// How much data a member stores, and which members may fail together with it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Share {
     pub weight: u16,
@@ -146,13 +145,12 @@ impl Progress {
     }
 }
 
-/// The latest boot of a store that any node has seen. A store that starts with a lower boot number is an old copy. So
-/// is a store that starts with the same number if another boot with this number was seen already.
+/// The latest boot of a store that any node has seen. A store is a stale copy if it starts with a lower boot count, or with a count that another boot has already used.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LastBoot {
     /// Each store counts its boots from 1. After a restore from backups, 0 means that only the store is known.
     pub number: u64,
-    /// The random IDs of all boots with this number. There is one, unless the store was copied.
+    /// The boot IDs of all boots with this number. There is only one, unless the store was copied.
     pub lives: BTreeSet<u64>,
 }
 
@@ -161,12 +159,12 @@ impl LastBoot {
         Self { number, lives: [life].into() }
     }
 
-    /// Checks whether `own` is one of the boots that this entry stands for.
+    /// Returns whether `own` is one of the boots in this entry.
     pub fn includes(&self, own: &Self) -> bool {
         self.number == own.number && own.lives.is_subset(&self.lives)
     }
 
-    /// Checks whether there was a boot after `own`, or another one with the same number that `own` does not know.
+    /// Returns whether there was a boot after `own`, or another with the same number that `own` does not include.
     pub fn outdates(&self, own: &Self) -> bool {
         self.number > own.number || (self.number == own.number && !self.lives.is_subset(&own.lives))
     }
@@ -185,7 +183,7 @@ impl LastBoot {
 }
 
 impl Member {
-    /// Checks whether merging `other` would change nothing.
+    /// Returns whether merging `other` would change nothing.
     pub fn covers(&self, other: &Self) -> bool {
         let covers_boot =
             |(store, boot): (&StoreId, &LastBoot)| self.boots.get(store).is_some_and(|own| own.covers(boot));

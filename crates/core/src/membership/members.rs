@@ -1,4 +1,4 @@
-//! Defines the members of a cluster. Copies share their common entries, so that a large cluster can afford many copies.
+//! The members of a cluster. Copies share their common entries, so that even a large cluster can afford many.
 
 mod roster;
 
@@ -17,12 +17,13 @@ use crate::canonical;
 use crate::compat::address::Capabilities;
 use crate::id::NodeId;
 
-/// All nodes that are or have been members, and those that want to join, in the order of their IDs. Cloning this costs
-/// almost nothing. A merge compares two entries only if their digests differ, and hashing reads no entry at all.
+/// All nodes that are or have been members, and those that want to join, in ID order.
+///
+/// Cloning is cheap. A merge compares two entries only if their digests differ, and hashing reads no entries at all.
 #[derive(Clone, Default)]
 pub struct Members {
     roster: Arc<Roster>,
-    /// The entries have the order of the roster.
+    /// In the order of the roster.
     entries: Arc<Vec<Entry>>,
     /// The sum of all digests. Copies with the same entries have the same sum.
     digest_sum: u128,
@@ -67,7 +68,7 @@ impl Members {
 
     #[inline]
     pub fn get(&self, node: &NodeId) -> Option<&Member> {
-        self.roster.statuses.position(*node).ok().map(|at| self.entries[at].member.as_ref())
+        self.roster.statuses.position(*node).ok().map(|index| self.entries[index].member.as_ref())
     }
 
     pub fn contains_key(&self, node: &NodeId) -> bool {
@@ -95,14 +96,14 @@ impl Members {
         all.all(|((_, status), entry)| !status.is_active() || entry.capabilities.has(feature))
     }
 
-    /// Creates the entry of `node` first if there is none.
+    /// Changes the entry of `node`, creating it if there is none.
     pub fn update(&mut self, node: NodeId, change: impl FnOnce(&mut Member)) {
         let mut member = self.get(&node).cloned().unwrap_or_default();
         change(&mut member);
         self.put([(node, Entry::new(node, Arc::new(member)))]);
     }
 
-    /// The `changes` must be in the order of their nodes.
+    /// Inserts or replaces entries. `changes` must be sorted by node.
     fn put(&mut self, changes: impl IntoIterator<Item = (NodeId, Entry)>) {
         let entries = Arc::make_mut(&mut self.entries);
         let mut added = Vec::new();
@@ -169,16 +170,16 @@ impl Members {
             .map(|(node, known, now)| (node, known.map(|known| known.member.as_ref()), now.member.as_ref()))
     }
 
-    /// Returns the entries that `other` lacks, each behind the one that `other` has for the same node.
+    /// Returns the entries that `other` lacks, each preceded by the one that `other` has for the same node.
     fn differences<'a, 'b>(
         &'a self,
         other: &'b Self,
     ) -> impl Iterator<Item = (NodeId, Option<&'b Entry>, &'a Entry)> {
         let entries = if Arc::ptr_eq(&self.entries, &other.entries) { &[] } else { &self.entries[..] };
-        entries.iter().enumerate().filter(|(at, own)| other.entries.get(*at) != Some(own)).filter_map(
-            |(at, own)| {
-                let (node, _) = self.roster.statuses.entries()[at];
-                let theirs = other.roster.statuses.position(node).ok().map(|at| &other.entries[at]);
+        entries.iter().enumerate().filter(|(index, own)| other.entries.get(*index) != Some(own)).filter_map(
+            |(index, own)| {
+                let (node, _) = self.roster.statuses.entries()[index];
+                let theirs = other.roster.statuses.position(node).ok().map(|index| &other.entries[index]);
                 (theirs != Some(own)).then_some((node, theirs, own))
             },
         )
@@ -220,7 +221,7 @@ impl FromIterator<(NodeId, Member)> for Members {
         let mut all = Self::default();
         let mut last = Arc::new(Member::default());
         all.put(BTreeMap::from_iter(members).into_iter().map(|(node, member)| {
-            // Founders begin with equal entries, and share one copy.
+            // Founding members start with equal entries, and share one copy.
             if *last != member {
                 last = Arc::new(member);
             }
@@ -242,10 +243,10 @@ mod tests {
     use crate::id::StoreId;
     use crate::membership::{LastBoot, MemberStatus};
 
-    /// Creates entries from pairs of a node and a number that stands for its status and one boot.
-    fn members(of: &[(u8, u8)]) -> Members {
+    /// Creates entries from pairs of a node and a number that encodes its status and one boot.
+    fn members(pairs: &[(u8, u8)]) -> Members {
         let mut members = Members::default();
-        for (node, code) in of {
+        for (node, code) in pairs {
             members.update(NodeId(u64::from(node % 8)), |member| {
                 member.status = status_of(*code);
                 let boot = LastBoot::new(u64::from(code / 4 % 3), u64::from(code / 16 % 3));
@@ -260,7 +261,7 @@ mod tests {
             [usize::from(number % 4)]
     }
 
-    /// Builds the same table again from its entries, so that the sum and the roster are computed anew.
+    /// Rebuilds the table from its entries, so that the sum and the roster are recomputed.
     fn rebuild(members: &Members) -> Members {
         members.iter().map(|(node, member)| (*node, member.clone())).collect()
     }

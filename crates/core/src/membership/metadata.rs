@@ -1,9 +1,6 @@
-//! Defines entries that drivers store in the cluster's state. Each entry has a name and is a [`Register`] of bytes that
-//! the core does not interpret. This module has no side effects.
+//! The entries that drivers store in the cluster state. Each has a name, and is a [`Register`] of bytes that the core does not interpret. This module has no side effects.
 //!
-//! The node stores users and grants here, each in its own entry. Operators can therefore change different users on two
-//! sides of a network partition, and both changes remain after it. If both sides change the same entry, all nodes keep
-//! the same one of the two values.
+//! The node stores each user and grant in its own entry. So operators can change different users on two sides of a network partition, and both changes survive. If both sides change the same entry, all nodes keep the same one of the two values.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -14,13 +11,12 @@ use super::register::Register;
 use crate::compat::metadata::is_exempt_from_limits;
 use crate::id::NodeId;
 
-/// The maximum number of entries in a cluster. This includes removed entries: the cluster has to remember a removal,
-/// because an old copy of the entry would undo it. Each side of a network partition applies the limit separately.
-/// Afterwards the cluster keeps the entries of both sides, even if there are more than this.
+/// The maximum number of entries in a cluster.
+///
+/// Removed entries count, because the cluster has to remember a removal, or a stale copy of the entry would undo it. Each side of a network partition applies the limit separately, and afterwards the cluster keeps the entries of both, even if they exceed it.
 pub const METADATA_ENTRIES_MAX: usize = 4_096;
 pub const METADATA_NAME_BYTES_MAX: usize = 1_024;
-/// The maximum size of all names and values together, in bytes. Every node keeps them in memory and sends them in
-/// gossip.
+/// The maximum total size of all names and values, in bytes. Every node keeps them in memory and gossips them.
 pub const METADATA_BYTES_MAX: usize = 256 << 10;
 
 /// A value may be a secret, so `Debug` prints only its length.
@@ -36,7 +32,7 @@ impl fmt::Debug for MetadataValue {
 /// The value of a removed entry is `None`.
 pub type Metadata = BTreeMap<Vec<u8>, Register<Option<MetadataValue>>>;
 
-/// After such an error, all entries are as before.
+/// Why the metadata was not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MetadataError {
     TooMany { limit: usize },
@@ -50,7 +46,7 @@ impl Cluster {
         self.metadata.get(name)?.value.as_ref().map(|value| value.0.as_slice())
     }
 
-    /// Changes either all of these entries or none. The value `None` removes an entry.
+    /// Applies all of these changes, or none. The value `None` removes an entry.
     pub fn set_metadata(
         &mut self,
         by: NodeId,
@@ -66,7 +62,7 @@ impl Cluster {
                 after.entry(name).or_default().set_if_different(by, value);
             }
         }
-        // After a network partition, the limits may be exceeded. Accept changes that do not add to that.
+        // After a network partition, the limits may be exceeded. Accept changes that do not make that worse.
         let count = after.keys().filter(|name| !is_exempt_from_limits(name)).count();
         if count > METADATA_ENTRIES_MAX && after.len() > self.metadata.len() {
             return Err(MetadataError::TooMany { limit: METADATA_ENTRIES_MAX });
@@ -96,16 +92,16 @@ impl fmt::Display for MetadataError {
             Self::TooMany { limit } => {
                 write!(
                     f,
-                    "{limit} users, groups, sources and grants are kept, those that were removed included; no more are allowed"
+                    "too many users, groups, sources and grants: the limit is {limit}, including removed ones"
                 )
             }
             Self::Name { bytes, limit } => {
-                write!(f, "names of {bytes} bytes together; allowed are {limit}")
+                write!(f, "names are too long: {bytes} bytes, the limit is {limit}")
             }
             Self::TooLong { bytes, limit } => {
                 write!(
                     f,
-                    "all users, groups, sources and grants together would take {bytes} bytes; allowed are {limit}"
+                    "users, groups, sources and grants would take {bytes} bytes in total, the limit is {limit}"
                 )
             }
         }

@@ -1,5 +1,4 @@
-//! Plans membership changes. Operators stage them one by one, review them as a plan, and commit them together. This
-//! module has no side effects.
+//! Membership changes. Operators stage them one by one, review them as a plan, and commit them together. This module has no side effects.
 //!
 //! No data moves before the commit, so two joins and a leave move data only once. Gossip spreads the staged changes, so
 //! operators can review and commit the plan on any node.
@@ -21,7 +20,7 @@ use crate::ring::{Moves, Phase, Ring};
 pub enum Change {
     /// A node that has announced itself becomes a member.
     Join(Share),
-    /// A member gets another weight or zone.
+    /// A member gets a different weight or zone.
     Reshare(Share),
     /// A member moves its partitions to other members, and leaves.
     Leave,
@@ -32,8 +31,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// Checks whether this change declares a member dead. Such a change cannot wait for an ownership change in
-    /// progress, because that may wait for the dead member itself.
+    /// Returns whether this change declares a member dead. It cannot wait for an ownership change in progress, because that may be waiting for the dead member.
     pub fn is_forced(&self) -> bool {
         matches!(self, Self::Remove | Self::Replace { departure: Departure::Dead, .. })
     }
@@ -45,7 +43,7 @@ impl Change {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Departure {
-    /// The member is running, and hands over its data.
+    /// The member is running, and hands off its data.
     Alive,
     /// The member is dead. The new node fetches the data from the other homes.
     Dead,
@@ -61,7 +59,7 @@ pub struct Plan {
     pub ring: Ring,
 }
 
-/// After such an error, nothing was changed, except in the case of [`NotKept`](Self::NotKept).
+/// Why an operator's request failed. Nothing was changed, except in the case of [`NotKept`](Self::NotKept).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum PlanError {
     /// No node with this ID has announced itself.
@@ -74,11 +72,9 @@ pub enum PlanError {
     TooFewMembers { left: usize, n: u8 },
     /// No changes are staged, and the owners already match the shares of the members.
     NothingToDo,
-    /// An ownership change is in progress. Until it is over, only dead members can be removed or replaced. While it copies data,
-    /// nodes can also be added.
+    /// An ownership change is in progress. Until it finishes, only dead members can be removed or replaced. While it is copying data, nodes can also be added.
     Moving,
-    /// The release of this node is too old for the ring that the change would create. (Dead members can be removed or
-    /// replaced at any time, if the new node has a later release.)
+    /// This node's release is too old for the ring that the change would create. Dead members can still be removed, or replaced by a node on a later release.
     OldRelease(NodeId),
     /// The staged changes differ from the plan that the operator has reviewed.
     Changed,
@@ -87,7 +83,7 @@ pub enum PlanError {
     /// The change was made, but this node could not save it. If the node stops before other nodes have heard of the
     /// change, the change is lost.
     NotKept,
-    /// This node is not a member (yet, or any more), or does not know the cluster's state yet.
+    /// This node is not a member, or does not have the cluster state yet.
     NotAMember,
     /// A bucket type was not created, activated or changed.
     Type(TypeError),
@@ -95,14 +91,14 @@ pub enum PlanError {
     Metadata(MetadataError),
     /// N can only be raised, and only up to `n_max`.
     N { asked: u8, now: u8, n_max: u8 },
-    /// Only a change whose new homes still fetch their data can be cancelled.
+    /// Only a change whose new homes are still fetching their data can be cancelled.
     NotCopying,
-    /// A change cannot be cancelled, because this home has gone, or leaves while a member runs an earlier release.
+    /// The change cannot be cancelled, because this home is gone, or is leaving while a member runs an earlier release.
     Departs(NodeId),
 }
 
 impl Cluster {
-    /// Replaces any change of `node` that was staged earlier.
+    /// Stages a change of `node`, replacing any that was staged earlier.
     pub fn stage(&mut self, by: NodeId, node: NodeId, change: Change) -> Result<(), PlanError> {
         self.check(node, &change)?;
         let mut changes = self.staged.value.clone();
@@ -120,10 +116,9 @@ impl Cluster {
         Ok(self.apply_staged(None)?.1)
     }
 
-    /// Commits the staged changes. This begins a new epoch of the ring, in which ownership changes. Changes that have
-    /// to wait for an ownership change in progress stay staged. `shown` is the plan that the operator has reviewed. If
-    /// it differs from the current plan, nothing is committed. Without it, any plan is committed. `flaw` can switch on
-    /// a planted bug.
+    /// Commits the staged changes, which starts an ownership change in a new epoch of the ring. Changes that have to wait for one in progress stay staged.
+    ///
+    /// `shown` is the plan that the operator has reviewed, if any. If it differs from the current plan, nothing is committed. `flaw` can enable a planted bug.
     pub fn commit(
         &mut self,
         by: NodeId,
@@ -187,10 +182,7 @@ impl Cluster {
 
     /// Returns this state with the staged changes applied, and the plan of these changes.
     ///
-    /// Partitions cannot start to move while another ownership change is in progress, or while a member has an old
-    /// release. Then only forced changes are applied. Joins are applied together with them, because otherwise too few
-    /// members might remain. In this case, only the list of members changes. The partitions move later (see
-    /// `next_ring`). That is also so if the changes [restart](Self::is_restarted_by) the one in progress.
+    /// Partitions cannot start to move while another ownership change is in progress, or while a member runs an old release. In that case only forced changes are applied, together with joins, because too few members might remain otherwise. Only the list of members changes, and the partitions move later (see `next_ring`). They also move later if the changes [restart](Self::is_restarted_by) the one in progress.
     fn apply_staged(&self, flaw: Option<Flaw>) -> Result<(Self, Plan), PlanError> {
         let mut changes = self.staged.value.clone();
         let is_restart = self.is_restarted_by(&changes);
@@ -218,7 +210,7 @@ impl Cluster {
         }
         if is_restart {
             changed.ring = self.ring.reversed();
-            let ring = changed.change_after_the_present_one();
+            let ring = changed.next_ring_change();
             return Ok((changed, Plan::new(changes, ring)));
         }
         let base = self.ring.base();
@@ -245,24 +237,23 @@ impl Cluster {
         Ok((changed, Plan::new(changes, ring)))
     }
 
-    /// Whether a commit of `changes` takes the ring change in progress back, so that it begins anew with more members. The change may
-    /// be stuck because its new homes have no space, so a new member cannot wait for its end.
+    /// Returns whether committing `changes` reverts the ring change in progress, so that it restarts with more members. It may be stuck because its new homes have no space, so a joining node cannot wait for it to finish.
     ///
-    /// A commit that declares a member dead lets the change go on, because the new homes may have the last copies.
+    /// A commit that declares a member dead lets the change continue, because the new homes may have the last copies.
     pub fn is_restarted_by(&self, changes: &BTreeMap<NodeId, Change>) -> bool {
         self.ring.phase() == Some(Phase::Copying)
             && changes.values().any(Change::adds_member)
             && !changes.values().any(Change::is_forced)
     }
 
-    /// Returns the ring change that the members begin by themselves when the present one has ended.
-    fn change_after_the_present_one(&self) -> Ring {
+    /// Returns the ring change that the members start automatically when the current one has finished.
+    fn next_ring_change(&self) -> Ring {
         let settled = Self { ring: self.ring.base(), ..self.clone() };
         let homes = settled.ring.homes_of_all(settled.homes_per_key());
         settled.ring.moving_to(settled.claim_homes(&homes, None))
     }
 
-    /// A change that waits for a dead member must be able to end without it, even if N then stays lower than operators want.
+    /// Returns how many members must remain. A change that is waiting for a dead member must be able to finish without it, even if N then stays lower than operators want.
     fn n_to_keep(&self, is_forced: bool) -> u8 {
         if is_forced { self.homes_per_get() } else { self.wanted_n() }
     }
@@ -333,41 +324,41 @@ impl Plan {
 
 impl PlanError {
     /// The text of [`PlanError::Departs`] after the name of the node.
-    pub const DEPARTS: &'static str = "has gone, or leaves while a member runs an earlier release, and that cannot be taken back; \
-        start the nodes that the change waits for, or remove them, or join another node if space is short";
+    pub const DEPARTS: &'static str = "is gone, or is leaving while a member runs an earlier release, and that cannot be undone; \
+        start the nodes that the change is waiting for, remove them, or join another node if space is short";
 
     /// The text of [`PlanError::OldRelease`] after the name of the node.
-    pub const OLD_RELEASE: &'static str = "runs an earlier release, which cannot read the ring of this one; upgrade it \
-        first; allowed until then: removing or replacing the dead";
+    pub const OLD_RELEASE: &'static str = "runs an earlier release, which cannot read this release's ring; upgrade it \
+        first; until then you can only remove or replace dead members";
 }
 
 impl fmt::Display for PlanError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::UnknownNode(node) => write!(f, "{node} has not made itself known to this cluster"),
+            Self::UnknownNode(node) => write!(f, "{node} has not contacted this cluster"),
             Self::Status { node, status, needed } => write!(f, "{node} is {status}; it must be {needed}"),
-            Self::Weight => write!(f, "weight 0; allowed: 1 to 65535"),
+            Self::Weight => write!(f, "weight 0: must be in 1..=65535"),
             Self::TooFewMembers { left, n } => {
-                write!(f, "{left} members would be left; allowed: at least {n} (n)")
+                write!(f, "{left} members would be left, but n is {n}")
             }
-            Self::NothingToDo => write!(f, "nothing is prepared, and no partition has to move"),
+            Self::NothingToDo => write!(f, "nothing is staged, and no partition has to move"),
             Self::Moving => {
                 write!(
                     f,
-                    "a change of owners is under way; allowed until it is over: removing or replacing the dead, and while it copies data, cancelling it or adding a node"
+                    "an ownership change is in progress; until it finishes you can only remove or replace dead members or, while it is copying data, cancel it or add a node"
                 )
             }
             Self::OldRelease(node) => write!(f, "{node} {}", Self::OLD_RELEASE),
-            Self::Changed => write!(f, "what is staged is not what was shown; look at the plan again"),
+            Self::Changed => write!(f, "the staged changes differ from the plan that was shown; review the plan again"),
             Self::Props(error) => error.fmt(f),
             Self::NotKept => {
-                write!(f, "committed, but this node's disk cannot keep it; look at the status later")
+                write!(f, "committed, but this node could not save the change to disk; check the status later")
             }
             Self::NotAMember => write!(f, "this node is not a member of the cluster"),
             Self::Type(error) => error.fmt(f),
             Self::Metadata(error) => error.fmt(f),
             Self::N { asked, now, n_max } => {
-                write!(f, "n = {asked}; allowed: more than the present {now}, and at most {n_max}")
+                write!(f, "n = {asked}: must be greater than the current {now}, and at most {n_max}")
             }
             Self::NotCopying => write!(f, "no change is copying data, so there is nothing to cancel"),
             Self::Departs(node) => write!(f, "{node} {}", Self::DEPARTS),

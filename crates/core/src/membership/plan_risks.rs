@@ -1,5 +1,4 @@
-//! Decides whether a valid commit or cancel is also safe. Drivers ask before they pass it on, because operators may accept a risk. This
-//! module has no side effects.
+//! Whether a valid commit or cancellation is also safe. Drivers check this before they submit it, because an operator may accept the risk. This module has no side effects.
 
 use alloc::vec::Vec;
 
@@ -13,13 +12,12 @@ use crate::ring::Partition;
 pub struct PlanRisks {
     /// The number of partitions whose only complete copies would be removed while N is being raised.
     pub last_copies: usize,
-    /// The change cannot end without these nodes, which cannot be reached.
+    /// The unreachable nodes without which the change cannot finish.
     pub awaited: Vec<NodeId>,
 }
 
 impl Status<'_> {
-    /// Returns the nodes that leave requests unanswered, and those to which the driver's connection `has_failed`. A joining node
-    /// need not answer.
+    /// Returns the nodes that do not answer requests, and those to which the driver's connection `has_failed`. A joining node need not answer.
     pub fn unreachable(&self, has_failed: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
         let cluster = self.cluster();
         let silent = [self.down(), self.suspected()].concat();
@@ -29,7 +27,7 @@ impl Status<'_> {
 }
 
 impl Cluster {
-    /// A removal may go on without `unreachable` members, because other removals may have to follow.
+    /// Returns the risks of committing `plan`. A removal may proceed despite `unreachable` members, because more removals may have to follow.
     pub fn risks_of_commit(&self, plan: &Plan, unreachable: &[NodeId]) -> PlanRisks {
         let is_raising = self.homes_per_get() < self.homes_per_key();
         let is_removal = plan.changes.values().any(Change::is_forced);
@@ -38,7 +36,7 @@ impl Cluster {
         PlanRisks { last_copies: if is_raising { self.abandoned_partitions(plan) } else { 0 }, awaited }
     }
 
-    /// A newcomer may hold copies of acknowledged writes, so only an operator can declare it `dead`.
+    /// Returns the risks of a cancellation. A joining node may have copies of acknowledged writes, so only an operator can declare it `dead`.
     pub fn risks_of_cancel(&self, dead: &[NodeId], unreachable: &[NodeId]) -> PlanRisks {
         let mut awaited = self.newcomers();
         awaited.retain(|node| unreachable.contains(node) && !dead.contains(node));
@@ -55,7 +53,7 @@ impl Cluster {
         self.active().chain(newcomers).filter(|node| !plan.declares_dead(*node)).collect()
     }
 
-    /// Counts the partitions of which `plan` declares every home dead. New homes that still fetch their data are no homes yet.
+    /// Counts the partitions whose homes `plan` all declares dead. New homes that are still fetching their data do not count as homes.
     pub fn abandoned_partitions(&self, plan: &Plan) -> usize {
         let is_dead = |node: &NodeId| plan.declares_dead(*node);
         let homes = |partition| self.ring.read_homes(Partition(partition), self.homes_per_get());
@@ -81,7 +79,7 @@ mod tests {
 
     const FOUNDER: NodeId = NodeId(0);
 
-    /// Nodes 1 and 2 are staged to join the only founder, with N = 3. Node 3 has only announced itself.
+    /// Nodes 1 and 2 are staged to join the only member, with N = 3. Node 3 has only announced itself.
     fn staged() -> Cluster {
         let mut cluster = Cluster::founded(&[FOUNDER], Ring::new(&[FOUNDER], 8, 1).unwrap(), 1, &[].into());
         (0..4).for_each(|node| {
@@ -106,9 +104,9 @@ mod tests {
         for _ in 0..2 {
             let seen = cluster.ring.version();
             for node in (0..4).map(NodeId).filter(|node| !silent.contains(node)) {
-                cluster.members.update(node, |it| {
-                    it.progress.seen = seen;
-                    it.progress.received = (0..8).map(Partition).collect();
+                cluster.members.update(node, |member| {
+                    member.progress.seen = seen;
+                    member.progress.received = (0..8).map(Partition).collect();
                 });
             }
             cluster.take_steps();

@@ -1,7 +1,6 @@
-//! Keeps the N that operators want. This module has no side effects.
+//! The N that operators have requested. This module has no side effects.
 //!
-//! The ring says which N is in force. A commit can lose against that of another operator, so the wanted N is kept as well, and the
-//! members then raise it again by themselves.
+//! The ring determines which N is in effect. But a commit can lose to that of another operator, so the requested N is stored as well, and the members then raise N again automatically.
 
 use super::cluster::Cluster;
 use super::plan::PlanError;
@@ -15,17 +14,17 @@ impl Cluster {
         self.ring.n().unwrap_or(self.n)
     }
 
-    /// Returns the number of homes that a get asks. While new homes fetch their data, this is the old number.
+    /// Returns the number of homes that a get reads from. While new homes are fetching their data, this is the old number.
     pub fn homes_per_get(&self) -> u8 {
         self.homes_per_key().min(self.ring.n_of_read_and_joint()[0])
     }
 
-    /// Returns the N that the next commit sets, if that is higher than the present one.
+    /// Returns the N that the next commit sets, if it is higher than the current one.
     pub fn staged_n(&self) -> Option<u8> {
         self.requested_n(RequestedN::Staged).filter(|n| *n > self.wanted_n())
     }
 
-    /// Returns the N that the cluster has when all committed changes are over.
+    /// Returns the N that the cluster will have when all committed changes have finished.
     pub fn wanted_n(&self) -> u8 {
         let next = self.homes_per_key().min(self.ring.n_of_sets()[1]);
         self.requested_n(RequestedN::Committed).unwrap_or(0).max(next)
@@ -44,7 +43,7 @@ impl Cluster {
         self.set_requested_n(RequestedN::Staged, by, None);
     }
 
-    /// `None` leaves N as the ring has it. The same commit writes the same state on every node.
+    /// Records the committed N. `None` leaves N as it is in the ring. The same commit writes the same state on every node.
     pub(super) fn want_n(&mut self, n: Option<u8>) {
         self.set_requested_n(RequestedN::Committed, NodeId(0), n);
     }

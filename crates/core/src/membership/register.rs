@@ -1,12 +1,12 @@
-//! Defines a value that any node may replace, and that all nodes come to agree on.
+//! A value that any node may replace, and that all nodes come to agree on.
 
 use alloc::collections::BTreeMap;
 
 use crate::id::NodeId;
 
-/// A last-writer-wins register that orders writes by a count, never by a clock. Two nodes can write with the same count
-/// if they do not know of each other's write. Then all nodes keep the value of the node with the higher ID. If even the
-/// node is the same, because its disk was swapped, they keep the greater value.
+/// A last-writer-wins register that orders writes by a count, never by a clock.
+///
+/// Concurrent writes can have the same count. The node with the higher ID then wins. If even the node is the same, because its disk was swapped, the greater value wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Register<T> {
     /// The number of writes, as far as the last writer knew.
@@ -16,9 +16,9 @@ pub struct Register<T> {
 }
 
 impl<T: Clone + Ord> Register<T> {
-    /// Writes `value`. The count stops at its maximum. No cluster writes often enough to reach it, but a faulty peer
-    /// may claim that it has. From then on, only the writer and the value decide which write wins. If the count started
-    /// again at 0, this write would instead be older than all others.
+    /// Writes `value`.
+    ///
+    /// The count saturates, because after wrapping around, this write would be older than all others. No cluster writes that often, but a faulty peer may claim to have. From then on, only the writer and the value decide which write wins.
     pub fn set(&mut self, by: NodeId, value: T) {
         *self = Self { count: self.count.saturating_add(1), by, value };
     }

@@ -5,21 +5,21 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-/// These reports of the members decide whether a node may stop.
+/// The members' reports, which decide whether a node may stop.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct StopCheck {
     pub is_ring_changing: bool,
     /// The lowest number of homes that any key has.
     pub homes_min: u8,
-    /// All active members, by name. An error says why a member does not answer.
+    /// All active members, by name. An error is the reason why a member does not answer.
     pub members: BTreeMap<String, Result<MemberCondition, String>>,
 }
 
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MemberCondition {
-    /// The reason why the member takes no requests.
+    /// Why the member accepts no requests.
     pub held_back: Option<String>,
     pub is_fetching: bool,
     /// The number of keys with a hint, by the name of their home.
@@ -39,8 +39,7 @@ pub enum StopObstacle<'a> {
 }
 
 impl StopCheck {
-    /// Returns what must end before `stopping` may stop. A silent member counts even if it shares no key with that one, because it may
-    /// hold hints for any home.
+    /// Returns what must be resolved before `stopping` may stop. An unresponsive member counts even if the two share no key, because it may have hints for any home.
     pub fn obstacles(&self, stopping: &str) -> Vec<StopObstacle<'_>> {
         if !self.members.contains_key(stopping) {
             return Vec::new();
@@ -63,7 +62,7 @@ impl StopCheck {
         found
     }
 
-    /// Checks whether some keys would lose the majority of their homes. Waiting does not change that.
+    /// Returns whether some keys would lose the majority of their homes. Waiting does not change that.
     pub fn has_too_few_homes(&self, stopping: &str) -> bool {
         self.homes_min < 3 && self.members.contains_key(stopping)
     }
@@ -103,14 +102,14 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn while_a_member_lacks_data_only_that_one_may_stop(lacking: u8, holder: u8, how: u8) -> bool {
+            fn while_a_member_lacks_data_only_that_one_may_stop(lacking: u8, holder: u8, reason: u8) -> bool {
                 let mut check = healthy();
-    let well = MemberCondition::default();
-                let (member, condition) = match how % 4 {
+    let good = MemberCondition::default();
+                let (member, condition) = match reason % 4 {
                     0 => (lacking, Err(String::new())),
-                    1 => (lacking, Ok(MemberCondition { held_back: Some(String::new()), ..well })),
-                    2 => (lacking, Ok(MemberCondition { is_fetching: true, ..well })),
-                    _ => (holder, Ok(MemberCondition { hints: [(name(lacking).into(), 1)].into(), ..well })),
+                    1 => (lacking, Ok(MemberCondition { held_back: Some(String::new()), ..good })),
+                    2 => (lacking, Ok(MemberCondition { is_fetching: true, ..good })),
+                    _ => (holder, Ok(MemberCondition { hints: [(name(lacking).into(), 1)].into(), ..good })),
                 };
                 check.members.insert(name(member).into(), condition);
                 may_stop(&healthy()) == NAMES && may_stop(&check) == [name(lacking)]

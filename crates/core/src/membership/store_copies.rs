@@ -1,19 +1,11 @@
-//! Detects that a node runs on an old copy of its disk, or that another process runs on a copy of it.
+//! Detects that a node runs on a stale copy of its disk, or that another process runs on a copy of it.
 //!
-//! Disks get copied: a backup is restored next to the running cluster, a snapshot is put back, or a machine is cloned.
-//! Boot numbers alone cannot tell a copy from the original, because the copy may have been started more often. Four
-//! rules can:
+//! Disks get copied: a backup is restored next to the running cluster, a snapshot is rolled back, or a machine is cloned. Boot counts alone cannot distinguish a copy from the original, because the copy may have been started more often. So there are four rules:
 //!
-//! - **Peers remember how much a store held.** Each acknowledgement carries a [`StoreMark`]. A store that starts with
-//!   less than a peer remembers is an old copy, or has lost data. This holds even if it has the highest boot number
-//!   ([`StoreMark::lacks`]).
-//! - **The cluster remembers its last reaping.** Marks are only in memory. But all members save a fence before
-//!   tombstones are reaped, so a disk with a lower fence is an old copy, however often its peers were restarted.
-//! - **Peers keep listening to the boot that they listen to already.** Each boot draws a random ID, its *life*. Before
-//!   a driver accepts a connection from a peer, it asks [`PeerAdmission`], which rejects the connection if the driver
-//!   still receives messages from another boot of the same node.
-//! - **A store gives up its data only if the cluster can do without it.** A node on an old copy puts its data aside
-//!   only if it may hold reaped values, and all other members hold all the data that they should. See [`Verdict`](crate::startup::Verdict).
+//! - **Peers remember how much a store contained.** Each acknowledgement carries a [`StoreMark`]. A store that starts with less than a peer remembers is stale or has lost data, even if it has the highest boot count ([`StoreMark::lacks`]).
+//! - **The cluster remembers its last reaping.** Marks are only kept in memory. But all members save a fence before tombstones are reaped, so a disk with a lower fence is stale, however often its peers have restarted.
+//! - **Peers stay with the boot that they have accepted.** Each boot generates a random boot ID. Before a driver accepts a connection, it asks [`PeerAdmission`], which rejects it while another boot of the same node is still sending messages.
+//! - **A store discards its data only if the cluster can do without it.** A node quarantines a stale disk only if it may contain reaped values, and all other members have all their data. See [`Verdict`](crate::startup::Verdict).
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -23,26 +15,26 @@ use core::time::Duration;
 use crate::id::{NodeId, StoreId};
 use crate::time::Instant;
 
-/// The number of commits that a store held durably at one moment of one boot.
+/// The number of durable commits in a store, at one moment of one boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct StoreMark {
     pub store: StoreId,
     /// The number of the boot that reported this mark.
     pub boot: u64,
-    /// The number of commits that the store held. It falls only if data is lost.
+    /// The number of commits. It only decreases if data is lost.
     pub commits: u64,
 }
 
 impl StoreMark {
-    /// Checks whether a store has lost data since `self` was recorded. `own` is the mark of the same node's store at
-    /// the start of its current boot. Only a mark from an earlier boot can prove this. A later boot, or another boot
-    /// with the same number, ran on another copy of the disk.
+    /// Returns whether a store has lost data since `self` was recorded. `own` is its mark at the start of its current boot.
+    ///
+    /// Only a mark from an earlier boot can prove this. A later boot, or another with the same number, ran on a different copy of the disk.
     pub fn lacks(&self, own: &Self) -> bool {
         self.store == own.store && self.boot < own.boot && self.commits > own.commits
     }
 }
 
-/// Remembers how much the stores of other nodes held.
+/// How much the stores of other nodes contained.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StoreMarks(BTreeMap<NodeId, NodeMarks>);
 
@@ -55,12 +47,10 @@ struct NodeMarks {
 }
 
 impl StoreMarks {
-    /// The marks of a node need not reach further back, because all members know the number of a boot that has written
-    /// something.
+    /// The number of marks kept for each node. Older ones are not needed, because all members know the number of a boot that has written something.
     const KEPT_MAX: usize = 4;
 
-    /// Records the mark of `node`. A lower mark than before comes from an old copy of the disk. An equal one comes from a
-    /// boot that has written nothing, and proves less than the mark of the earlier boot. Neither replaces the higher mark.
+    /// Records a mark of `node`. A lower mark than before comes from a stale disk. An equal one comes from a boot that has written nothing, and proves less than the mark of the earlier boot. Neither replaces the earlier mark.
     pub fn note(&mut self, node: NodeId, mark: StoreMark) {
         let known = self.0.entry(node).or_insert(NodeMarks { last: mark, highest: Vec::new() });
         known.last = mark;
@@ -74,15 +64,14 @@ impl StoreMarks {
         }
     }
 
-    /// Forgets what `node` held before its current boot. It knows that it has lost data, and may go on with the rest.
+    /// Forgets what `node` contained before its current boot. It knows that it has lost data, and may continue with the rest.
     pub fn forget_earlier_boots(&mut self, node: NodeId) {
         if let Some(NodeMarks { last, highest }) = self.0.get_mut(&node) {
             *highest = alloc::vec![*last];
         }
     }
 
-    /// Returns the mark that can prove to `node` that it runs on an old copy: the highest one from before its current boot.
-    /// If there is none, this returns the highest mark.
+    /// Returns the mark that can prove to `node` that its disk is stale: the highest from before its current boot, or else the highest of all.
     pub fn of(&self, node: NodeId) -> Option<StoreMark> {
         let NodeMarks { last, highest } = self.0.get(&node)?;
         let of_store = || highest.iter().rev().filter(|mark| mark.store == last.store);
@@ -90,25 +79,23 @@ impl StoreMarks {
     }
 }
 
-/// A node sends this when it connects to a peer.
+/// Identifies one run of a node. The node sends it when it connects to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BootId {
     pub store: StoreId,
-    /// A random ID that each boot draws.
+    /// A random number that each boot generates.
     pub life: u64,
 }
 
-/// The reason for rejecting a peer: the driver still listens to another boot of the same node.
+/// Why a peer was rejected: the driver has already accepted another boot of the same node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BootConflict {
     pub by: BootId,
-    /// This is true if that boot certainly still runs: it has sent messages for longer than the network delays the
-    /// messages of a boot that has ended.
+    /// Whether that boot is certainly still running: it has kept sending messages for longer than the network could delay those of a process that has exited.
     pub is_proven: bool,
 }
 
-/// Decides which boot of each peer a driver listens to. It is only one at a time. The decisions depend only on what the
-/// driver reports, so the simulator and the real node reject the same connections.
+/// Decides which boot of each peer a driver accepts, only one at a time. The decisions depend only on what the driver reports, so the simulator and a real node reject the same connections.
 #[derive(Clone, Debug, Default)]
 pub struct PeerAdmission(BTreeMap<NodeId, AcceptedBoot>);
 
@@ -124,8 +111,7 @@ struct AcceptedBoot {
 struct CompetingBoot {
     /// The time of its first attempt. After a long pause, its next attempt counts as the first one again.
     first_attempt_at: Instant,
-    /// The time of its first attempt since the accepted boot was last heard. If the accepted boot stays silent from
-    /// then on for [`PeerAdmission::SILENCE_MAX`], it has ended.
+    /// The time of its first attempt since the accepted boot was last heard from. If that boot then stays silent for [`PeerAdmission::SILENCE_MAX`], it has exited.
     waiting_since: Instant,
 }
 
@@ -136,15 +122,14 @@ impl CompetingBoot {
 }
 
 impl PeerAdmission {
-    /// If a boot sends nothing for this long after another boot has tried to connect under the same node ID, it has
-    /// ended.
+    /// A boot has exited if it sends nothing for this long after another boot has tried to connect under the same node ID.
     pub const SILENCE_MAX: Duration = Duration::from_secs(3);
     /// After a pause of this length between two attempts, the next one counts as the first attempt.
     const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-    /// Decides whether the driver may listen to `boot`, which claims to be a boot of `node`. After a rejection, the
-    /// driver should send a [`Ping`](crate::message::LivenessMessage) to the boot that it listens to. If that boot does
-    /// not answer, a later attempt is admitted.
+    /// Decides whether the driver may accept `boot`, which claims to be a boot of `node`.
+    ///
+    /// After a rejection, the driver should send a [`Ping`](crate::message::LivenessMessage) to the accepted boot. If that one does not answer, a later attempt is admitted.
     pub fn admit(&mut self, now: Instant, node: NodeId, boot: BootId) -> Result<(), BootConflict> {
         let Some(accepted) = self.0.get_mut(&node).filter(|accepted| accepted.boot != boot) else {
             self.0.entry(node).or_insert(AcceptedBoot { boot, last_heard_at: now, rival: None });
@@ -169,7 +154,7 @@ impl PeerAdmission {
         }
     }
 
-    /// Call this when the last connection of `boot` was closed.
+    /// Call this when the last connection of `boot` has closed.
     pub fn ended(&mut self, node: NodeId, boot: BootId) {
         if self.0.get(&node).is_some_and(|accepted| accepted.boot == boot) {
             self.0.remove(&node);
@@ -177,14 +162,14 @@ impl PeerAdmission {
     }
 }
 
+/// Why a node is not ready to serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NotReadyReason {
     /// The node has not heard from enough peers since it started.
     Starting,
-    /// Another process runs under the same node ID. `peer` listens to that one, and has rejected this node.
+    /// Another process runs under the same node ID. `peer` has accepted that one, and rejected this one.
     Occupied { peer: NodeId },
-    /// The disk is an old copy, or has lost data. The node puts this data aside as soon as `awaited` more members report
-    /// that they hold all the data that they should.
+    /// The disk is a stale copy, or has lost data. The node quarantines it as soon as `awaited` more members report that they have all their data.
     OldCopy { awaited: u32 },
 }
 
@@ -194,13 +179,13 @@ impl fmt::Display for NotReadyReason {
             Self::Starting => f.write_str("it is starting"),
             Self::Occupied { peer } => write!(
                 f,
-                "it is turned away by {peer}, which listens to another process under the same name; stop one of the two"
+                "it is turned away by {peer}, which has accepted another process under the same name; stop one of the two"
             ),
             Self::OldCopy { awaited } => write!(
                 f,
-                "it is on a disk with less data than its peers remember; it puts that aside and fetches everything anew once \
-                 {awaited} more members are up and hold all that they should, or keeps it if it is younger than the tombstones, \
-                 or if they turn out to lack data too"
+                "it is on a disk with less data than its peers remember; it quarantines that data and fetches everything again once \
+                 {awaited} more members are up and have all their data, or keeps it if it is newer than all reaped tombstones, \
+                 or if other members turn out to lack data too"
             ),
         }
     }
@@ -228,7 +213,7 @@ mod tests {
     fn a_store_that_held_more_in_an_earlier_boot_has_lost_data() {
         assert!(mark(3, 100).lacks(&mark(4, 99)));
         assert!(!mark(3, 100).lacks(&mark(4, 100)));
-        // These marks come from another copy of the disk, which ran later or runs now.
+        // These marks come from another copy of the disk, which ran later or is running now.
         assert!(!mark(4, 100).lacks(&mark(4, 99)));
         assert!(!mark(5, 100).lacks(&mark(4, 99)));
         let other = StoreMark { store: StoreId(8), ..mark(3, 100) };
@@ -236,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_copy_is_noticed_whatever_the_node_has_reported_since() {
+    fn a_stale_copy_is_detected_whatever_the_node_has_reported_since() {
         let renewed = StoreMark { store: StoreId(8), boot: 1, commits: 0 };
         for since in
             [vec![], vec![mark(4, 100)], vec![mark(4, 100), mark(5, 100)], vec![mark(4, 101)], vec![renewed]]
@@ -245,11 +230,11 @@ mod tests {
             marks.note(N1, mark(3, 100));
             for mark in &since {
                 marks.note(N1, *mark);
-                assert!(!marks.of(N1).is_some_and(|known| known.lacks(mark)), "{mark:?} is no old copy");
+                assert!(!marks.of(N1).is_some_and(|known| known.lacks(mark)), "{mark:?} is not a stale copy");
             }
-            let old_copy = mark(4, 50);
-            marks.note(N1, old_copy);
-            assert!(marks.of(N1).is_some_and(|known| known.lacks(&old_copy)), "after {since:?}");
+            let stale_copy = mark(4, 50);
+            marks.note(N1, stale_copy);
+            assert!(marks.of(N1).is_some_and(|known| known.lacks(&stale_copy)), "after {since:?}");
         }
     }
 
@@ -266,7 +251,7 @@ mod tests {
         }
     }
 
-    /// After a link was interrupted, messages of a boot that has ended can arrive late.
+    /// After a link was interrupted, messages from a process that has exited can arrive late.
     #[test]
     fn late_messages_of_an_ended_boot_do_not_prove_that_it_runs() {
         let mut callers = PeerAdmission::default();
@@ -283,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_node_is_admitted_at_once_or_after_a_silence() {
+    fn a_restarted_node_is_admitted_immediately_or_after_a_silence() {
         let mut callers = PeerAdmission::default();
         assert_eq!(callers.admit(at(0), N1, ORIGINAL), Ok(()));
         callers.ended(N1, ORIGINAL);

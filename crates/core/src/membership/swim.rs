@@ -1,30 +1,13 @@
-//! Implements SWIM failure detection (Das, Gupta, Motivala 2002, with suspicion and infection-style dissemination). It
-//! finds out which members of the ring are up, and the load per node does not depend on the number of members.
+//! SWIM failure detection (Das, Gupta, Motivala 2002), with suspicion and infection-style dissemination. It finds out which members are up, at a load per node that does not depend on their number.
 //!
-//! The crate `foca` implements the protocol. It has no clock, no sockets and no randomness of its own, so the same
-//! calls with the same seed have the same effects. This module supplies the identities, times and message encoding. It
-//! also adapts `foca` to the needs of the ring:
+//! The `foca` crate implements the protocol. It has no clock, sockets or randomness of its own, so the same calls with the same seed have the same effects. This module supplies identities, times and the message encoding, and adapts `foca` to the ring:
 //!
-//! - **The ring determines the members.** `foca` would let any node join, and would learn about members from other
-//!   nodes. Here, other nodes only get answers to their probes. News about them is removed before `foca` sees it, and a
-//!   removed member is forgotten at once.
-//! - **The ring knows nodes, but not their boots.** A member starts as [`Identity::placeholder`]. The current boot of a
-//!   node accepts messages that are addressed to an earlier boot, and its answer then contains its current identity.
-//!   (`foca` would ignore such messages until the news of the new identity has spread. A restarted node would then be
-//!   suspected because of its restart.)
-//! - **A member that is down can come back.** In SWIM, no node sends anything to a member that is down, so two halves
-//!   of a healed partition would ignore each other forever. Here, each node continues to announce itself to the members
-//!   that it considers down, one per interval. If a node receives a message from a member that it considers down, it
-//!   replies with a notice, and that member comes back under a greater identity. (`foca` can do this only while any
-//!   other member is up.)
-//! - **A suspect is told directly that it is suspected**, by pings that contain the suspicion, for as long as the
-//!   suspicion lasts (Lifeguard's buddy system, Dadgar et al. 2018). If only gossip spread the news, a refutation would
-//!   not reach nodes that have missed the one before it. With eight nodes and a tenth of all messages lost, one
-//!   suspicion in seventeen then declared a node down that was up.
-//! - **A refuted suspicion has no further effect.** `foca` sends a down notice even if a suspicion times out that had
-//!   been refuted. The receiver would change its identity for nothing, so such notices are not sent.
-//! - **An old identity never outlives a newer one.** A node that starts from an old copy of its disk may have a lower
-//!   identity than before. When it hears of the greater one, it takes an even greater one.
+//! - **The ring determines the members.** `foca` would let any node join, and would learn about members from other nodes. Here, non-members only get answers to their probes. Updates about them are removed before `foca` sees them, and a removed member is forgotten immediately.
+//! - **The ring lists nodes, but not their boots.** A member starts as [`Identity::placeholder`]. A node accepts messages that are addressed to an earlier boot, and answers with its current identity. `foca` would ignore them until the new identity has spread, so every restart would raise a suspicion.
+//! - **A member that is down can come back.** In SWIM, nobody contacts a member that is down, so the two halves of a healed partition would ignore each other forever. Here, each node keeps announcing itself to the members that it considers down, one per interval. A node that hears from such a member replies with a down notice, and the member comes back under a greater identity. `foca` can do this only while some other member is up.
+//! - **A suspect is told directly**, by pings that contain the suspicion, for as long as it lasts (Lifeguard's buddy system, Dadgar et al. 2018). With gossip alone, a refutation would not reach nodes that missed the previous one. With eight nodes and 10% message loss, one suspicion in seventeen would then declare a live node down.
+//! - **A refuted suspicion has no further effect.** `foca` sends a down notice even when a refuted suspicion times out. The receiver would change its identity needlessly, so such notices are dropped.
+//! - **An old identity never outlives a newer one.** A node that starts on a stale disk may have a lower identity than before. When it hears of the greater one, it adopts an even greater one.
 
 mod codec;
 mod identity;
@@ -50,13 +33,11 @@ use crate::invariants::ends;
 use crate::node_map::NodeMap;
 use crate::time::Instant;
 
-/// k: the number of other nodes that are asked to probe a node that does not answer. This value and the next two are
-/// those of memberlist for local networks.
+/// The paper's k: how many other nodes are asked to probe a node that does not answer. This value and the next two are memberlist's defaults for local networks.
 const INDIRECT_PROBES: NonZeroUsize = NonZeroUsize::new(3).expect("three is not zero");
-/// The time that a suspect has to refute the suspicion before it is declared down. It is given in probe intervals per
-/// decimal digit of the number of nodes, because news takes logarithmic time to reach the suspect and to come back.
+/// How long a suspect has to refute a suspicion before it is declared down, in probe intervals per decimal digit of the number of nodes. Updates take logarithmic time to reach the suspect and come back.
 const SUSPICION_INTERVALS: u32 = 4;
-/// The number of times that each node passes on a piece of news, per decimal digit of the number of nodes.
+/// How often each node retransmits an update, per decimal digit of the number of nodes.
 const RETRANSMISSIONS: u32 = 4;
 
 fn suspicion(interval: Duration, nodes: usize) -> Duration {
@@ -91,9 +72,9 @@ fn digits(nodes: usize) -> u32 {
 /// An action for the caller, or a change that the failure detector has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SwimEffect {
-    /// The node must send this message. It may get lost.
+    /// Send this message. It may get lost.
     Send { to: NodeId, payload: Bytes },
-    /// The node must call [`Swim::on_timer`] at this time. Timers are never cancelled. An outdated timer has no effect.
+    /// Call [`Swim::on_timer`] at this time. Timers are never cancelled, but an outdated one has no effect.
     Arm { at: Instant, timer: SwimTimer },
     /// A member that was down is up.
     Alive(NodeId),
@@ -103,22 +84,21 @@ pub(crate) enum SwimEffect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SwimTimer {
-    /// The time of the probed member is over: ask other nodes to probe it. This timer runs before [`SwimTimer::Probe`]
-    /// if both are due.
+    /// The probed member has not answered in time: ask other nodes to probe it. If both are due, this timer runs before [`SwimTimer::Probe`].
     IndirectProbe { probed: Identity, token: TimerToken },
-    /// It is time to evaluate the last probe, and start the next one.
+    /// Evaluate the last probe, and start the next one.
     Probe { token: TimerToken },
-    /// The time for the suspect to refute the suspicion is over.
+    /// The suspect's time to refute the suspicion is up.
     Suspicion { suspect: Identity, incarnation: Incarnation, token: TimerToken },
-    /// It is time to ping the suspect again.
+    /// Ping the suspect again.
     PingSuspect { suspect: Identity, incarnation: Incarnation },
-    /// It is time to try to reach a member that is down.
+    /// Try to reach a member that is down.
     AnnounceToDown,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IgnoredSwimMessages {
-    /// Messages that could not be decoded, or have another version.
+    /// Messages that could not be decoded, or have a different version.
     pub malformed: u64,
     /// Messages from, for or about nodes that are not members.
     pub strangers: u64,
@@ -127,10 +107,10 @@ pub struct IgnoredSwimMessages {
 /// The failure detector of one node. It considers all members up until it finds that they are down.
 pub(crate) struct Swim {
     me: NodeId,
-    /// T': each node probes one other node per interval, and tries to reach one of the members that it considers down.
+    /// The paper's T': in each interval, a node probes one other node, and tries to reach one member that it considers down.
     interval: Duration,
     foca: Foca<Identity, SwimCodec, ChaCha8Rng, NoCustomBroadcast>,
-    /// Each member comes with the place at which the list of `foca` last had it.
+    /// The members, each with its last known index in the list of `foca`.
     members: NodeMap<usize>,
     down: BTreeSet<NodeId>,
     /// The last down member to which this node has announced itself. The down members take turns.
@@ -140,8 +120,7 @@ pub(crate) struct Swim {
 }
 
 impl Swim {
-    /// Creates the failure detector of a node that has just started, without any members. `boot` should be greater than
-    /// at any earlier start. Otherwise, other nodes take this node for its earlier boot until they have told it so.
+    /// Creates the failure detector of a node that has just started, without any members. `boot` should be greater than at any earlier start. Otherwise other nodes mistake this node for its earlier boot, until it hears of that boot from them.
     pub fn new(me: NodeId, boot: u64, interval: Duration, seed: [u8; 32]) -> Self {
         let identity = Identity { boot, ..Identity::placeholder(me) };
         Self {
@@ -156,9 +135,9 @@ impl Swim {
         }
     }
 
-    /// `members` may include this node. News about all other nodes is ignored from now on.
+    /// Sets the members, which may include this node. Updates about all other nodes are ignored from now on.
     pub fn set_members(&mut self, now: Instant, members: &[NodeId], out: &mut Vec<SwimEffect>) {
-        let members: NodeMap<_> = members.iter().filter(|it| **it != self.me).map(|it| (*it, 0)).collect();
+        let members: NodeMap<_> = members.iter().filter(|node| **node != self.me).map(|node| (*node, 0)).collect();
         let left: Vec<NodeId> = self.members.nodes().filter(|node| !members.contains(*node)).collect();
         let joined: Vec<NodeId> = members.nodes().filter(|node| !self.members.contains(*node)).collect();
         let first = self.members.entries().is_empty();
@@ -214,7 +193,7 @@ impl Swim {
                 foca::Timer::ChangeSuspectToDown { member_id: suspect, incarnation, token }
             }
         };
-        // Errors only mean that a timer came late or out of turn. The next probe starts anew.
+        // An error only means that a timer was late or out of order. The next probe starts over.
         let _late = self.run(now, out, |foca, effects| foca.handle_timer(timer, effects));
     }
 
@@ -291,18 +270,18 @@ impl Swim {
         self.foca.iter_membership_state().map(|member| *member.id()).find(|identity| identity.node == node)
     }
 
-    /// Returns `None` if `node` is no member. `foca` shuffles its list once in each round of probes, and all places are then noted anew.
+    /// Returns `None` if `node` is not a member. `foca` shuffles its list once per round of probes, and all indexes are then refreshed.
     fn known_member(&mut self, node: NodeId) -> Option<&Member<Identity>> {
         let list = || self.foca.iter_membership_state();
         if list().nth(*self.members.get(node)?).is_none_or(|known| known.id().node != node) {
-            for (at, known) in list().enumerate() {
-                self.members.get_mut(known.id().node).into_iter().for_each(|place| *place = at);
+            for (index, known) in list().enumerate() {
+                self.members.get_mut(known.id().node).into_iter().for_each(|cached| *cached = index);
             }
         }
         list().nth(*self.members.get(node)?)
     }
 
-    /// Checks whether a packet comes from a member, is addressed to this node, and does not concern an unknown node.
+    /// Returns whether a packet comes from a member, is addressed to this node, and does not concern an unknown node.
     fn concerns_only_members(&self, from: NodeId, packet: &Packet) -> bool {
         let about = match packet.header.message {
             Message::PingReq { target: about, .. }
@@ -331,14 +310,13 @@ impl Swim {
         if src.node != from || dst.node != self.me || from == self.me {
             return;
         }
-        // The probe accepts an answer with any incarnation. Incarnation 0 never overrules another one.
+        // The prober accepts an answer with any incarnation. Incarnation 0 never overrides another one.
         let header = foca::Header { src: *self.foca.identity(), src_incarnation: 0, dst: src, message };
         let answer = Packet { header, news: Vec::new() }.encode().expect("a reply fits into a packet");
         out.push(SwimEffect::Send { to: from, payload: Bytes::from(answer) });
     }
 
-    /// If other nodes know a greater identity of this node than its current one, the function takes an even greater
-    /// one.
+    /// If other nodes know a greater identity of this node than its current one, adopts an even greater one.
     fn outgrow_known_identities(&mut self, now: Instant, packet: &Packet, out: &mut Vec<SwimEffect>) {
         let of_me = packet.news.iter().map(|news| *news.id()).filter(|identity| identity.node == self.me);
         let greatest = of_me.fold(packet.header.dst, Ord::max);
@@ -351,9 +329,7 @@ impl Swim {
         }
     }
 
-    /// Keeps only fresh news about members, and at most one piece of news about the current identity of this node. That one
-    /// may make the node change its identity. A second one would then be about an earlier identity, which `foca` would
-    /// take for another node.
+    /// Keeps only new updates about members, and at most one about this node's current identity. That one may make the node change its identity. A second would then be about an earlier identity, which `foca` would mistake for another node.
     fn filter_news(&mut self, news: &mut Vec<Member<Identity>>) {
         let me = *self.foca.identity();
         let mut has_own_news = false;
@@ -361,7 +337,7 @@ impl Swim {
             if *news.id() == me {
                 !core::mem::replace(&mut has_own_news, true)
             } else {
-                // Most news is old, and `foca` would search all members for each piece.
+                // Most updates are old, and `foca` would search all members for each.
                 self.known_member(news.id().node).is_some_and(|known| known != news)
             }
         });
@@ -377,7 +353,7 @@ impl Swim {
 
     pub fn check_invariants(&self, may_have_timer: impl Fn(SwimTimer) -> bool) {
         for node in ends(&self.down) {
-            assert!(self.members.contains(*node), "a node is down but is no member");
+            assert!(self.members.contains(*node), "a node is down but is not a member");
         }
         if self.is_announcing {
             assert!(
@@ -412,7 +388,7 @@ impl Effects<'_> {
     /// Pings the suspect with the suspicion, and schedules the next ping. If the suspect receives one of them, its
     /// answer refutes the suspicion.
     fn ping_suspect(&mut self, suspect: Identity, incarnation: Incarnation) {
-        // Only `foca` knows the incarnation of this node. Incarnation 0 never overrules another one.
+        // Only `foca` knows this node's incarnation. Incarnation 0 never overrides another one.
         let header =
             foca::Header { src: self.me, src_incarnation: 0, dst: suspect, message: Message::Ping(0) };
         let news = alloc::vec![Member::new(suspect, incarnation, State::Suspect)];

@@ -12,18 +12,18 @@ impl Machines {
         if !self.gossip.serves(cx.env, cx.startup) {
             return membership::admin_reply(cx, call, Err(PlanError::NotAMember));
         }
-        let is_kept =
+        let must_be_saved =
             !matches!(op, AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan);
         let me = cx.me();
         let flaw = cx.env.config.flaw;
         match self.gossip.change(cx, |cluster| administer(cluster, me, op, flaw)) {
-            Ok(plan) if is_kept => self.gossip.answer_when_saved(cx, call, plan),
+            Ok(plan) if must_be_saved => self.gossip.answer_when_saved(cx, call, plan),
             result => membership::admin_reply(cx, call, result),
         }
     }
 }
 
-/// Returns a plan only for the operations that stage, show or commit membership changes.
+/// Applies an operator's request. Returns a plan only for those that stage, show or commit membership changes.
 fn administer(
     cluster: &mut Cluster,
     me: NodeId,

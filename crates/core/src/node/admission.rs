@@ -1,4 +1,4 @@
-//! Admission control: which client requests this node serves now, queues, passes on or rejects.
+//! Admission control: which client requests this node serves now, queues, forwards or rejects.
 
 use super::Machines;
 use crate::boundary::{ClientError, ClientRequest};
@@ -34,7 +34,7 @@ impl Machines {
         }
     }
 
-    /// Serves a request, or queues it if this node is about to be able to.
+    /// Serves a request, or queues it if this node will be able to serve it soon.
     pub(super) fn serve_or_queue(&mut self, cx: &mut Cx, client: ClientCall) {
         let serves = self.gossip.serves(cx.env, cx.startup);
         if serves && !self.wait_for_clocks(cx, &client.request, client.expires_at) {
@@ -78,7 +78,7 @@ impl Machines {
         (cx.storage_has_room_for_values() && keeps_up) || self.puts.knows(put)
     }
 
-    /// Forwards a put that this node would rather not coordinate itself.
+    /// Forwards a put that this node should coordinate only as a last resort.
     pub(super) fn coordinate_elsewhere_first(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let returned_put = self.forwards.start_elsewhere_first(cx, caller, put);
         self.coordinate_returned_put(cx, returned_put);

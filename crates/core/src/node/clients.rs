@@ -15,6 +15,7 @@ use crate::replica::{Write, WriteContent};
 use crate::version::{Context, Policy, Value};
 
 impl Machines {
+    /// Admits a client's request, and starts or queues it.
     pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest, sloppy_reads: SloppyReads) {
         cx.foreground_request();
         let expires_at = cx.expiry(request.timeout.unwrap_or(cx.env.config.request_timeout));
@@ -27,6 +28,7 @@ impl Machines {
         self.serve_or_queue(cx, ClientCall { request, sloppy_reads, expires_at });
     }
 
+    /// Starts a request that has been admitted.
     pub(super) fn serve(&mut self, cx: &mut Cx, client: ClientCall) {
         let call = client.request.call;
         if let Err(error) = self.start_request(cx, client) {
@@ -50,7 +52,7 @@ impl Machines {
                 return Ok(());
             }
             ClientOp::Put { context, value, options } => {
-                // Earlier releases never prune the attempts in the history of a data type.
+                // Earlier releases never prune the attempts in the causal history of a data type.
                 let feature =
                     if props.datatype.is_some() { Feature::Leases } else { Feature::NumberedAttempts };
                 let ttl = options.ttl.unwrap_or(props.ttl);
@@ -88,7 +90,7 @@ impl Machines {
         Ok(())
     }
 
-    /// Coordinates the put if this node is one of the key's homes and is not overloaded. Otherwise forwards it to a home.
+    /// Coordinates the put if this node is one of the key's homes and is not overloaded. Otherwise forwards it.
     pub(super) fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let is_home = cx.read_homes(&put.key, put.needs.n).contains(&cx.me());
         if !is_home {
@@ -120,12 +122,12 @@ fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op
     let is_useful = |_: &Context| op.has_increment() && cx.env.cluster.has_feature(Feature::Leases);
     let attempt = attempt.filter(is_useful).unwrap_or_default();
     let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
-    // A coordinator of an earlier release expires the stored value as of this time.
+    // A coordinator on an earlier release expires the stored value as of this time.
     let written_at = cx.cluster_time().for_reads;
     Write { request, context: attempt, value, written_at, expiry: cx.expiry_after(ttl) }
 }
 
-/// Removes the number of a retry from `context`, unless all members have `feature`.
+/// Removes the attempt number from `context`, unless all members support `feature`.
 fn without_unsupported_attempt(cx: &Cx, context: Context, request: RequestId, feature: Feature) -> Context {
     if context.0.attempt_of(request) > 0 && !cx.env.cluster.has_feature(feature) {
         context.without_attempt(request)
@@ -134,7 +136,7 @@ fn without_unsupported_attempt(cx: &Cx, context: Context, request: RequestId, fe
     }
 }
 
-/// Rejects a change of a data type in a bucket that drops siblings, because such a bucket would lose concurrent changes.
+/// Rejects a data type operation in a bucket that drops siblings, because concurrent operations would be lost.
 pub(super) fn check_data_type(cx: &Cx, put: &PutRequest) -> Result<(), InvalidRequest> {
     match put.write.value {
         WriteContent::Changed(_) if cx.policy(&put.key) != Policy::KeepSiblings => {

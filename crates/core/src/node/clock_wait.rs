@@ -1,4 +1,4 @@
-//! Lets client requests wait for readings of the peers' clocks, after a start and after a jump of this node's clock.
+//! Holds client requests back until this node has read its peers' clocks, after a start or a jump of its own clock.
 
 use super::Machines;
 use crate::boundary::ClientRequest;
@@ -8,7 +8,7 @@ use crate::deadlines::Timer;
 use crate::time::Instant;
 
 impl Machines {
-    /// Call this before each input. After a start, the wait counts from the input that makes the node ready.
+    /// Call this before each input. After a start, the wait is timed from the input that makes the node ready.
     pub(super) fn watch_clocks(cx: &mut Cx) {
         if cx.env.config.compares_clocks {
             cx.env.watch_own_clock(cx.now);
@@ -18,8 +18,7 @@ impl Machines {
         }
     }
 
-    /// Returns whether `request` has to wait. If so, a timer ends the wait. Once most clocks are known, the
-    /// request keeps most of its time for its work.
+    /// Returns whether `request` has to wait, and if so arms a timer for the end of the wait. Once a majority of the clocks is known, it waits for at most a quarter of its timeout.
     pub(super) fn wait_for_clocks(
         &mut self,
         cx: &mut Cx,

@@ -45,8 +45,7 @@ impl Machines {
             self.handoff.check_all(cx);
             cx.env.may_lack_hints = true;
         }
-        // A node may only report partitions for a ring version that is saved on its disk. A partition that no other
-        // node holds can be complete before that, and is then reported later.
+        // A node may only report partitions for a ring version that it has saved. A partition that no other node holds can be complete before that, so its report waits.
         if !self.exchanges.schedule.received.is_empty() && cx.env.cluster.has_seen(cx.me(), self.ring) {
             for partition in core::mem::take(&mut self.exchanges.schedule.received) {
                 self.gossip.report_received(cx, partition);

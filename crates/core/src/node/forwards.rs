@@ -1,4 +1,4 @@
-//! Passes the messages about forwarded puts to the node that forwards, or to the one that coordinates.
+//! Routes the messages about forwarded puts, on both the forwarding node and the coordinator.
 
 mod planted_bugs;
 
@@ -56,7 +56,7 @@ impl Machines {
         }
     }
 
-    /// Executes an offered put. If the ticket is used up, the sender wants to know what has become of the put.
+    /// Coordinates an offered put. If the ticket has already been used, reports the status of the put instead.
     fn on_proceed(&mut self, cx: &mut Cx, from: NodeId, op: OpId, ticket: OpId, key: &Key) {
         let caller = Caller::Peer { node: from, op };
         if let Some(put) = self.offers.redeem(cx, caller, ticket) {
@@ -84,7 +84,7 @@ impl Machines {
         if !self.may_coordinate(cx, put) || !self.offers.has_room() {
             return Err(cx.too_many_values());
         }
-        // The sender may know of a higher N, and can then ask a node that knows of it too.
+        // The sender may know of a higher N, and can then try a node that knows of it too.
         if put.needs.n > cx.n() {
             return Err(ClientError::NotAMember);
         }
@@ -93,7 +93,7 @@ impl Machines {
     }
 }
 
-/// The write keeps the time that it has on the forwarding node.
+/// Returns the write of a forwarded put, with the timestamp that it got on the forwarding node.
 fn forwarded_write(
     cx: &Cx,
     request: RequestId,

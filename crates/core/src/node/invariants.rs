@@ -1,4 +1,4 @@
-//! Checks each state machine, and that the shared tables hold nothing for operations that have ended.
+//! The invariants of a node: those of each state machine, and that finished operations leave nothing in the shared tables.
 
 use super::{Machines, Node};
 use crate::deadlines::Timer;
@@ -7,12 +7,11 @@ use crate::invariants::Inspection;
 use crate::peer_requests::Requester;
 
 impl Node {
-    /// Checks what must be true between two inputs. Simulators and tests call this after each [`Node::handle`]. It allocates
-    /// nothing, and looks only at a few entries of each table.
+    /// Checks the invariants that must hold between two inputs. Simulators and tests call this after each [`Node::handle`], so it allocates nothing, and only samples a few entries of each table.
     ///
     /// # Panics
     ///
-    /// It panics if the state is inconsistent. It assumes that peers follow the protocol, so a production node must not call it.
+    /// Panics if the state is inconsistent. The checks assume that peers follow the protocol, so do not call this in production.
     pub fn check_invariants(&self) {
         // A node that quarantines its disk stops in the middle of an input.
         if self.startup.has_stopped() {

@@ -1,4 +1,4 @@
-//! Passes the requests and messages of listings to the coordinator or to the replica's part.
+//! Routes the requests and messages of listings, on both the coordinator and the replicas.
 
 use super::Machines;
 use crate::coordinator::LocalScan;
@@ -34,10 +34,10 @@ impl Machines {
     pub(super) fn on_listing_message(&mut self, cx: &mut Cx, from: NodeId, message: ListingMessage) {
         match message {
             ListingMessage::Ask { op, n, scan } => {
-                let takes_part = cx.startup.is_serving()
+                let is_serving = cx.startup.is_serving()
                     && self.gossip.has_compared_with(cx, from)
                     && !cx.env.awaits_clocks(cx.now);
-                LocalScan::on_ask(cx, from, op, n, scan, takes_part);
+                LocalScan::on_ask(cx, from, op, n, scan, is_serving);
             }
             ListingMessage::Answer { op, result } => self.listings.on_page(cx, from, op, result),
         }

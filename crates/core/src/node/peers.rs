@@ -1,4 +1,4 @@
-//! Passes each message from a peer to its state machine.
+//! Routes each message from a peer to its state machine.
 
 use alloc::sync::Arc;
 
@@ -21,7 +21,7 @@ impl Machines {
         if is_gone && !matches!(message, Message::Membership(_)) {
             return;
         }
-        // These reports do not come from the peer, so they are no sign of life.
+        // These reports come from the local driver, so they do not show that the peer is alive.
         if !matches!(message, Message::Link(LinkMessage::RoundTrip(_) | LinkMessage::Connected(_))) {
             cx.end_suspicion(from);
         }

@@ -1,4 +1,4 @@
-//! Quarantines a stale disk, once the other members can do without it and have the writes that were made on it.
+//! Quarantines a stale disk, once the other members no longer need it and have the writes that were made on it.
 
 use alloc::vec::Vec;
 
@@ -12,7 +12,7 @@ use crate::storage::{Page, StorageError};
 use crate::version::Siblings;
 
 impl Machines {
-    /// Call this after each answer of a peer, and after each step of the rescue.
+    /// Call this after each answer from a peer, and after each step of the rescue.
     pub(super) fn quarantine_when_safe(&mut self, cx: &mut Cx) {
         cx.startup.note_if_data_is_needed(cx.env, cx.now.monotonic);
         if cx.startup.verdict_on_stale_disk(cx.env, cx.time()) != Verdict::Quarantine {

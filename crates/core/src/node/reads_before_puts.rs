@@ -1,4 +1,4 @@
-//! Runs the puts that [begin with a get](crate::coordinator::ConditionalPut).
+//! Puts that [start with a get](crate::coordinator::ConditionalPut).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -19,7 +19,7 @@ use crate::replica::WriteContent;
 use crate::time::Instant;
 
 impl Machines {
-    /// Reads the key before a change of a data type, if this home may have missed a delete. Returns `true` if the put now waits for that read.
+    /// Reads the key before a data type operation, if this home may have missed a delete. Returns `true` if the put now waits for that read.
     pub(super) fn catch_up_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
         let WriteContent::Changed(mutation) = &put.write.value else { return false };
         if cx.has(Flaw::AssignmentIgnoresContext) && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
@@ -30,7 +30,7 @@ impl Machines {
         if cx.env.leases.is_caught_up(cx.now) || !cx.is_home(&put.key) || self.puts.knows(put) {
             return false;
         }
-        // The put continues without the read if it must, so it keeps most of its time.
+        // The put can continue without the read, so the read gets only a quarter of the time.
         let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 4;
         let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp, put.clone());
         self.read_for_put(cx, waiting, give_up_at).is_ok()
@@ -45,7 +45,7 @@ impl Machines {
         }
     }
 
-    /// Reads the key of a change that the local data type has refused, and then applies the change again.
+    /// Reads the key of an operation that the local copy of a data type has rejected, and then tries the operation again.
     pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) {
         let waiting = ConditionalPut::new(caller, ReadPurpose::Refused, put.clone());
         if let Err(error) = self.read_for_put(cx, waiting, put.expires_at) {
@@ -53,7 +53,7 @@ impl Machines {
         }
     }
 
-    /// Without the get, "no such element" could be wrong, and the client would take its remove for needless.
+    /// Fails an operation with the error of its get. "No such element" could be wrong, and the client would conclude that there is nothing to remove.
     fn fail_unread_change(&self, cx: &mut Cx, caller: Caller, put: &PutRequest, error: ClientError) {
         let error = if self.puts.knows(put) { put.timeout() } else { put.unless_in_doubt(error) };
         answer_caller(cx, caller, Err(error));
@@ -84,7 +84,7 @@ impl Machines {
             (ReadPurpose::Condition(condition), Ok(read)) => self.put_if(cx, caller, put, &condition, read),
             (ReadPurpose::Condition(_), Err(error)) => answer_caller(cx, caller, Err(error)),
             (ReadPurpose::Refused | ReadPurpose::CatchUp, Ok(read)) => {
-                // Only a whole state may be merged.
+                // Only a complete state may be merged.
                 if read.seen.is_none() && !read.siblings.is_empty() {
                     cx.merge(put.key.clone(), read.siblings, None, Waiter::Ignored);
                 }
@@ -112,8 +112,7 @@ impl Machines {
         }
     }
 
-    /// Applies a change to a copy that may be old, unless the change is bound to fail. Its client would repeat it elsewhere, and
-    /// this node could not tell the others for a long time that it has done it too.
+    /// Applies an operation to a copy that may be stale, unless too few nodes are reachable for W. The client would then retry it elsewhere, and the other nodes would not learn for a long time that this one has applied it too.
     fn change_without_read(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let reachable =
             cx.env.cluster.active().filter(|member| !cx.env.liveness.ignores_pings(*member)).count();

@@ -11,7 +11,7 @@ use crate::version::Siblings;
 
 impl Machines {
     pub(super) fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {
-        // Anti-entropy sends `Read`, and handoff sends `Confirm`. A client's write cannot be told from a hint or a repair.
+        // Anti-entropy sends `Read`, and handoff sends `Confirm`. A client's write cannot be distinguished from a hint or a repair.
         if matches!(message, ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. }) {
             cx.foreground_request();
         }

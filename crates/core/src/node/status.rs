@@ -24,38 +24,37 @@ impl<'a> Status<'a> {
         Self { node }
     }
 
-    /// Returns the id that [`Config::node`](crate::Config::node) gave this node.
+    /// Returns this node's ID, as set in [`Config::node`](crate::Config::node).
     pub fn node(&self) -> NodeId {
         self.node.env.config.node
     }
 
-    /// Returns how often the wall clock has jumped since the start, or the machine has slept. When the number rises, the
-    /// node needs new [readings](crate::ClockReading) of all peers.
+    /// Returns how often the wall clock has jumped, or the machine has been suspended, since the node started. After each increase, the node needs new [readings](crate::ClockReading) from all peers.
     pub fn clock_jumps(&self) -> u64 {
         self.node.env.clocks.jumps
     }
 
-    /// Returns whether new client requests would wait for [readings](crate::ClockReading).
+    /// Returns whether new client requests would wait for [clock readings](crate::ClockReading).
     pub fn awaits_clocks(&self, now: Now) -> bool {
         self.node.env.awaits_clocks(now)
     }
 
-    /// Returns whether the request of `call` has not begun, because it waits for the node's start or for readings.
+    /// Returns whether the request `call` is queued until the node is ready, or has its clock readings.
     pub fn is_waiting(&self, call: crate::id::CallId) -> bool {
         self.node.machines.waiting_clients.iter().any(|waiting| waiting.request.call == call)
     }
 
-    /// Returns the cluster's state as this node knows it: members, ring, staged changes and properties.
+    /// Returns this node's view of the cluster: members, ring, staged changes and properties.
     pub fn cluster(&self) -> &'a Cluster {
         &self.node.env.cluster
     }
 
-    /// Returns a hash of the cluster's state. Nodes with the same digest know the same members, ring and properties.
+    /// Returns a hash of the cluster state. Nodes with the same digest agree on the members, the ring and the properties.
     pub fn cluster_digest(&self) -> ClusterDigest {
         self.node.env.cluster_digest
     }
 
-    /// Returns the properties that apply in `bucket` where a request does not set its own.
+    /// Returns the properties that apply in `bucket`, unless a request overrides them.
     pub fn effective_props(&self, bucket: &Bucket) -> EffectiveProps {
         self.cluster().effective_props_of(bucket, &self.node.env.config.effective_props())
     }
@@ -65,12 +64,14 @@ impl<'a> Status<'a> {
         self.cluster().effective_props(key, &self.node.env.config.effective_props())
     }
 
-    /// Returns the effective properties of the buckets of a type that set none themselves.
+    /// Returns the effective properties of the buckets of type `name` that override none.
     pub fn effective_props_of_type(&self, name: &[u8]) -> EffectiveProps {
         self.cluster().effective_props_of_type(name, &self.node.env.config.effective_props())
     }
 
-    /// Call this before the get of an import, so that a write which the get misses is later than `now`.
+    /// Returns what an import needs to know about the cluster to write `key`.
+    ///
+    /// Call this before the import reads the key, so that any write that the read misses is later than `now`.
     pub fn import_target(&self, key: &Key, now: Now) -> import::Target {
         import::Target {
             policy: self.effective_props_of_key(key).policy,
@@ -98,23 +99,22 @@ impl<'a> Status<'a> {
         list.homes().iter().map(|home| u8::from(nodes.contains(home))).sum()
     }
 
-    /// Returns why this node has just sent a read or a write with the number `op` to a replica.
+    /// Returns why this node has just sent the read or write `op` to a replica.
     pub fn purpose_of(&self, op: crate::id::OpId) -> crate::Purpose {
         self.node.env.peer_requests.purpose(op)
     }
 
-    /// Returns whether this node accepts client requests. For that, it must take part and be an active member.
+    /// Returns whether this node accepts client requests: it has [finished starting](Self::held_back), and is an active member.
     pub fn serves(&self) -> bool {
         self.node.machines.gossip.serves(&self.node.env, &self.node.startup)
     }
 
-    /// Returns the reason why this node does not take part in the cluster at the time `now`, or `None` if it does. A
-    /// node can take part without being an active member.
+    /// Returns why this node is not ready to serve at `now`, or `None` if it is. A node can be ready without being an active member.
     pub fn held_back(&self, now: Instant) -> Option<NotReadyReason> {
         self.node.startup.not_ready_reason(&self.node.env, now)
     }
 
-    /// Returns what the driver must send when it connects to a peer. Each start of the node changes it.
+    /// Returns the boot ID that the driver must send when it connects to a peer. It changes with each start of the node.
     pub fn boot_id(&self) -> BootId {
         BootId { store: self.node.env.boot.store, life: self.node.env.boot.life() }
     }
@@ -130,18 +130,17 @@ impl<'a> Status<'a> {
         self.node.machines.requests_running()
     }
 
-    /// Counts the listings that this node coordinates. Its scans for other coordinators do not count.
+    /// Returns the number of listings that this node coordinates. Its scans for other coordinators do not count.
     pub fn listings_running(&self) -> usize {
         self.node.machines.listings.running()
     }
 
-    /// Returns the number of storage requests that this node has sent to the store and still waits for.
+    /// Returns the number of storage requests that have not completed yet.
     pub fn storage_in_flight(&self) -> usize {
         self.node.env.pending_storage.in_flight()
     }
 
-    /// Returns the time since which updates wait for the store, and it has neither applied nor synced one. Returns
-    /// `None` if no update waits.
+    /// Returns the time since which the store has neither applied nor synced an update, or `None` if no update is pending.
     pub fn storage_busy_since(&self) -> Option<Instant> {
         self.node.env.pending_storage.busy_since()
     }
@@ -151,62 +150,62 @@ impl<'a> Status<'a> {
         self.node.env.liveness.suspected().collect()
     }
 
-    /// Returns the peers from which no message has arrived since this node started.
+    /// Returns the peers that this node has not heard from since it started.
     pub fn unheard(&self) -> Vec<NodeId> {
         self.node.env.liveness.unheard().collect()
     }
 
-    /// Returns the members that are down, as all members agree.
+    /// Returns the members that the SWIM failure detector has declared down.
     pub fn down(&self) -> Vec<NodeId> {
         self.node.machines.failure_detector.down()
     }
 
-    /// Counts the failure detection messages since the start that were malformed or concerned unknown nodes.
+    /// Returns how many failure detector messages were malformed or about unknown nodes, since this node started.
     pub fn swim_ignored(&self) -> IgnoredSwimMessages {
         self.node.machines.failure_detector.ignored()
     }
 
-    /// Returns the number of hints for each home, and the bytes of their values.
+    /// Returns the number of hints for each home, and the size of their values.
     pub fn hints(&self) -> Vec<(NodeId, HintTotal)> {
         self.node.env.hint_totals.totals()
     }
 
-    /// Returns the present limit on background work, or `None` if background work is never throttled.
+    /// Returns the current limit on background work, or `None` if background work is never throttled.
     pub fn background(&self) -> Option<BackgroundStatus> {
         self.node.env.background.status()
     }
 
-    /// Returns whether this node runs no exchange, and has nothing left to fetch from other homes.
+    /// Returns whether no anti-entropy exchange is running on this node, and it has nothing left to fetch from other homes.
     pub fn anti_entropy_idle(&self) -> bool {
         self.node.machines.exchanges.is_idle()
     }
 
-    /// Returns the number of exchanges that this node still has to lead in order to fetch missing data.
+    /// Returns the number of exchanges that this node still has to run to fetch missing data.
     pub fn fetches(&self) -> usize {
         self.node.machines.exchanges.schedule.fetches()
     }
 
-    /// Returns the number of keys that differed in exchanges led by this node, since its start.
+    /// Returns the number of keys that differed in the exchanges that this node has initiated since it started.
     pub fn keys_repaired(&self) -> u64 {
         self.node.machines.exchanges.keys_repaired
     }
 
-    /// Returns the number of records that this node has fetched and stored since its start, as a new home or after a loss.
+    /// Returns the number of records that this node has fetched and stored since it started, as a new home or after losing data.
     pub fn records_fetched(&self) -> u64 {
         self.node.machines.exchanges.records_fetched
     }
 
-    /// Returns the number of partitions that may contain records of other nodes.
+    /// Returns the number of partitions that may contain records to hand off to other nodes.
     pub fn handoff_open(&self) -> usize {
         self.node.machines.handoff.open()
     }
 
-    /// Returns the number of records that this node has handed over to their homes and deleted, since its start.
+    /// Returns the number of records that this node has handed off to their homes and deleted since it started.
     pub fn records_given(&self) -> u64 {
         self.node.machines.handoff.records_given
     }
 
-    /// Returns the number of tombstones that this node has reaped as a home, since its start.
+    /// Returns the number of tombstones that this node has reaped as a home since it started.
     pub fn reaped(&self) -> u64 {
         self.node.machines.reaper.reaped
     }
@@ -216,7 +215,7 @@ impl<'a> Status<'a> {
         self.node.machines.rebuilder.running()
     }
 
-    /// Returns the number of partitions that this node is a home of, but has not recovered yet after it lost its disk.
+    /// Returns the number of partitions of which this node is a home, but which it has not recovered since it lost its disk.
     pub fn recovering(&self) -> usize {
         self.node.env.recovering.len()
     }
@@ -226,7 +225,7 @@ impl<'a> Status<'a> {
         self.node.machines.hints.is_idle()
     }
 
-    /// Returns whether no change of members or ring is in progress, as far as this node knows.
+    /// Returns whether no membership or ring change is in progress, as far as this node knows.
     pub fn membership_idle(&self) -> bool {
         self.node.machines.gossip.is_idle(&self.node.env.cluster, self.node())
     }

@@ -1,4 +1,6 @@
-//! Passes each storage completion to the operation that waits for it.
+//! Routes each storage completion to the operation that waits for it.
+//!
+//! An update completes in two steps. Once it is *applied*, reads see it, and a put can send its state to the replicas. Only once it is *durable* may it be acknowledged.
 
 use alloc::vec::Vec;
 
@@ -49,6 +51,7 @@ impl Machines {
         }
     }
 
+    /// Handles the result of any request other than an update.
     fn on_completed(&mut self, cx: &mut Cx, waiter: Option<Waiter>, request: StorageCompletion) {
         use StorageCompletion::{Found, Hints, LeafKeys, Names, Occupied, Page, Read, Saved, TreeHashes};
         match (request, waiter) {
@@ -140,8 +143,7 @@ impl Machines {
         names: Result<Vec<RecordSummary>, StorageError>,
     ) -> Vec<Key> {
         if names == Err(StorageError::Corrupt) && cx.storage_has_room() {
-            // These updates change nothing, but find the damaged record. It would hold up the reaping for ever, because nothing else
-            // reads it on a node that is no home.
+            // These updates change nothing, but find the damaged record. It would block reaping forever, because nothing else reads it on a node that is not its home.
             for (key, _) in keys {
                 cx.apply(key.clone(), Update::Confirm, Waiter::Ignored);
             }
@@ -151,6 +153,7 @@ impl Machines {
         agreed
     }
 
+    /// Handles an update that the store has applied but not synced yet, or has rejected.
     fn on_applied(
         &mut self,
         cx: &mut Cx,
@@ -223,12 +226,12 @@ impl Machines {
             (Ok(Err(UpdateError::NotFound)), Waiter::PutHint { op, home }) => {
                 self.puts.on_record_missing(cx, op, home);
             }
-            // One of these errors is that of a put whose new actor has no dots left (`UpdateError::Spent`). Another
-            // node can coordinate that put, because it has other actors.
+            // This includes a put whose new actor has no dots left (`UpdateError::Spent`). Another node can coordinate it, because that node has different actors.
             (Ok(Err(_)), waiter) => self.on_update_failed(cx, waiter, StorageError::Failed),
         }
     }
 
+    /// Handles an update that has been synced to disk.
     fn on_durable(&mut self, cx: &mut Cx, update: UnsyncedUpdate) {
         let UnsyncedUpdate { waiter, homes_added, bytes, key } = update;
         if let Waiter::HintRedirect { home } = waiter {
@@ -282,8 +285,7 @@ impl Machines {
     }
 }
 
-/// Panics, because the driver broke the storage contract. If the node continued, it might acknowledge a write that is
-/// not stored.
+/// Panics, because the driver has violated the storage contract. If the node continued, it might acknowledge a write that is not stored.
 #[track_caller]
 fn unexpected(what: &str, waiter: Option<&Waiter>) {
     panic!("storage completion of a {what} that belongs to {waiter:?}");

@@ -1,4 +1,4 @@
-//! Passes each expired timer to its state machine.
+//! Routes each expired timer to its state machine.
 
 use super::Machines;
 use crate::cx::Cx;
@@ -87,7 +87,7 @@ impl Machines {
         [self.gets.oldest_ring(), self.puts.oldest_ring()].into_iter().flatten().min()
     }
 
-    /// A put moves to a new ring but keeps its quorum, so it must finish before the cluster relies on a different N.
+    /// Returns whether an unanswered put computed its quorum for a different N. A put keeps its quorum when it moves to a new ring, so it must finish before the cluster relies on the new N.
     fn has_put_of_other_n(&self, cx: &Cx) -> bool {
         let mut puts =
             self.puts.unanswered().chain(self.forwards.requests()).chain(self.gets.conditional_puts());

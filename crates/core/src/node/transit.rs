@@ -1,4 +1,4 @@
-//! Passes a report of [bytes in transit](crate::transit) to the state machine that waits for them.
+//! Routes a report of [bytes in transit](crate::transit) to the state machine that waits for them.
 
 use super::Machines;
 use crate::cx::Cx;
@@ -15,7 +15,7 @@ impl Machines {
             Some(Requester::Exchanges) => self.exchanges.on_in_transit(cx, op),
             Some(Requester::Handoff) => self.handoff.on_in_transit(cx),
             Some(Requester::Rescue) => self.rescue.on_in_transit(cx),
-            // A rebuild has no time limit.
+            // A rebuild has no timeout.
             Some(Requester::Rebuilder) => {}
             None => {
                 self.exchanges.on_in_transit(cx, op);

@@ -1,7 +1,6 @@
 //! Frees the space of expired values, by replacing them with [their tombstones](crate::version::Siblings::expired).
 //!
-//! Each node does this for its own records, and sends nothing. Reads do not wait for it, because they look at the time
-//! themselves. The tombstones are then [reaped](super::reap) like all others. The same scan ends the wait of retained tombstones.
+//! Each node does this for its own records, without any messages. Reads do not depend on it, because they check the expiry themselves. The tombstones are then [reaped](super::reap) like any others. The same scan releases tombstones whose retention is over.
 
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -12,11 +11,11 @@ use crate::pending_storage::Waiter;
 use crate::storage::{Page, StorageError};
 use crate::time::WallTime;
 
-/// At any time, the sweeper waits for its timer, for a page, or for the updates of that page.
+/// The sweeper is always waiting for one of three things: its timer, a page, or the updates for that page.
 #[derive(Debug, Default)]
 pub(crate) struct Sweeper {
     updates_waiting: usize,
-    /// The next step follows without a pause, because more records are due, and the store works.
+    /// Whether more records are due and the store works, so that the next step follows without a pause.
     has_more: bool,
 }
 

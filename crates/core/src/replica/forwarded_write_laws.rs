@@ -1,7 +1,6 @@
-//! Tests the laws of buckets that show one value, and of last-write-wins. The tests run random histories
-//! on a few stores and check one law: a store never shows a write if it also knows a write whose client had read the
-//! first one. This must hold for any clocks, and for a forwarded write that a second node coordinates at any later
-//! time.
+//! Property tests for buckets that show one value, and for last-write-wins.
+//!
+//! They run random histories on a few stores, and check that a store never shows a write if it also has a later write whose client had read it. This must hold whatever the clocks say, and however late a second node coordinates a forwarded write.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -22,8 +21,7 @@ const STORES: usize = 3;
 enum Step {
     /// The client reads from store `at`.
     Read { client: usize, at: usize },
-    /// The client writes to store `at` with the context of its last read. The node that receives the request has a
-    /// clock that reads `clock`.
+    /// The client writes to store `at` with the context of its last read. The clock of the receiving node reads `clock`.
     Put { client: usize, at: usize, clock: u8, is_forwarded: bool },
     /// A forwarded write is coordinated once more, by store `at`.
     RepeatForwarded { write: usize, at: usize },
@@ -58,13 +56,13 @@ struct World {
     records: [Record; STORES],
     clients: [LastRead; STORES],
     forwarded: Vec<Write>,
-    /// The writes that the client of each write knew.
+    /// For each write, the writes that its client had seen.
     known: BTreeMap<RequestId, BTreeSet<RequestId>>,
     mints: u64,
 }
 
 impl World {
-    /// Returns whether the law held after each step.
+    /// Returns whether the property held after each step.
     fn run(policy: Policy, steps: &[Step]) -> bool {
         let (records, clients) = Default::default();
         let mut world =
@@ -131,8 +129,7 @@ impl World {
         self.apply(at, [write.request].into(), &update)
     }
 
-    /// Applies an update to store `at`. It returns whether the law holds: the store shows no write that was known to
-    /// the client of another write that the store had or `received`.
+    /// Applies an update to store `at`. Returns whether the property holds: no write that the store shows had been seen by the client of another write that the store had or `received`.
     fn apply(&mut self, at: usize, mut received: BTreeSet<RequestId>, update: &Update) -> bool {
         received.extend(requests(&self.records[at].siblings));
         let (record, change) = update.apply(Some(&self.records[at])).expect("the update is valid");
@@ -156,8 +153,7 @@ cartwheel_laws::laws! {
     }
 }
 
-/// The client has read nothing, and the clock of the node is behind. The stored versions are older than the write
-/// nevertheless.
+/// The client has read nothing, and the node's clock is behind. The write still counts as later than the stored versions.
 #[test]
 fn a_write_that_was_not_forwarded_replaces_all_versions_whatever_the_clock() {
     let (records, clients) = Default::default();

@@ -1,6 +1,6 @@
-//! Tests the laws that protect acknowledged writes. The tests run random histories on a few stores, with
-//! fresh and stale contexts, merges, crashes that lose unsynced data, lost keys and lost disks, and compare the
-//! result with the ground truth.
+//! Property tests of the rules that protect acknowledged writes.
+//!
+//! They run random histories on a few stores, with fresh and stale contexts, merges, crashes that lose unsynced data, lost keys and lost disks, and compare the result with the ground truth.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -18,7 +18,7 @@ const STORES: u8 = 3;
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A client writes to store `at`. Its context is from the last read of store `context`, which can be old.
+    /// A client writes to store `at`. Its context is from the last read of store `context`, and can be stale.
     Put {
         at: u8,
         context: u8,
@@ -32,7 +32,7 @@ enum Step {
         from: u8,
         to: u8,
     },
-    /// Store `at` makes its data safe from a `Crash`.
+    /// Store `at` syncs, so that its data survives a `Crash`.
     Sync {
         at: u8,
     },
@@ -181,7 +181,7 @@ impl World {
         self.known_by_client.insert(request, self.known_by_reader[usize::from(context)].clone());
         let dot = self.apply(at, &update).expect("a coordinated write has a dot");
         assert_eq!(self.issued.insert(dot, request), None, "{dot:?} names two writes");
-        assert!(self.state(at).by_request(request).is_some(), "a new write is there");
+        assert!(self.state(at).by_request(request).is_some(), "a new write is stored");
     }
 
     fn apply(&mut self, at: u8, update: &Update) -> Option<Dot> {
@@ -218,7 +218,7 @@ fn merge(a: &Siblings, b: &Siblings) -> Siblings {
 }
 
 cartwheel_laws::laws! {
-    /// This law ensures that no acknowledged write is lost: a write can only replace versions that its client had read.
+    /// No acknowledged write is lost: a write can only replace versions that its client had read.
     fn a_context_contains_only_writes_that_the_client_knows(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         (0..STORES).all(|at| {
@@ -227,7 +227,7 @@ cartwheel_laws::laws! {
         })
     }
 
-    /// This law ensures that a merge creates no false siblings.
+    /// A merge creates no false siblings.
     fn a_context_contains_all_writes_that_the_client_knows(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         (0..STORES).all(|at| {
@@ -286,7 +286,7 @@ let b = world.state(1);
         (a == b) == (a.digest() == b.digest())
     }
 
-    /// The context also covers the versions that the client does not get.
+    /// The context also covers the hidden versions.
     fn a_bucket_with_one_value_shows_the_latest_with_the_context_of_all(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         let state = merge(&world.state(0), &world.state(1));
@@ -296,7 +296,7 @@ let b = world.state(1);
         answer.siblings.versions().iter().eq(latest) && answer.context() == state.context()
     }
 
-    /// In a bucket that shows one value, a write replaces exactly the versions that its coordinator knows.
+    /// In a bucket that shows one value, a write replaces exactly the versions that its coordinator has.
     fn a_write_to_a_bucket_with_one_value_replaces_exactly_the_stored_versions(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         let here = world.state(0);
@@ -325,8 +325,7 @@ let flaw = None;
 
     /// Last-write-wins is also commutative, associative and idempotent. It differs in that it ignores causality.
     ///
-    /// A past cannot name later dots of its own actor. So if a version wins against one that knows such a dot, the order
-    /// of the merges decides how long the past of the final winner is. The winner itself is the same.
+    /// A causal history cannot contain later dots of its own actor. So if a version wins against one that covers such a dot, the length of the final winner's history depends on the order of the merges. The winner itself does not.
     fn last_write_wins_is_a_semilattice(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         let [a, b, c] = [0, 1, 2].map(|at| world.state(at));

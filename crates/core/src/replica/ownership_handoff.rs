@@ -1,16 +1,14 @@
-//! In an ownership handoff, a node that stores records of keys of which it is not a home moves these records to the homes.
-//! The paper's hinted handoff is something else, and ends in `hint_delivery.rs`.
+//! Ownership handoff: a node moves the records of keys of which it is not a home to their homes. For hinted handoff, see `hint_delivery.rs`.
 //!
-//! A node can have such records because the ring has changed, because another commit superseded a ring change, or
-//! because a coordinator used an old ring. The procedure is always the same:
+//! A node can have such records because the ring has changed, another commit superseded a ring change, or a coordinator used an old ring. The procedure is always the same:
 //!
-//! 1. The node asks every home of the key, old or new, whether the home durably stores exactly this state.
-//! 2. It sends the state to the homes that do not.
-//! 3. When all homes have confirmed the state, it deletes the record, unless the record has changed since.
+//! 1. Ask every home of the key, old or new, whether it has durably stored exactly this state.
+//! 2. Send the state to those that have not.
+//! 3. When all have confirmed it, delete the record, unless it has changed since.
 //!
-//! The disk keeps the progress: a deleted record is done, even if a node crashes.
+//! A deleted record is finished, so the store itself tracks the progress, even across a crash.
 //!
-//! New homes do not wait for handoff. They fetch the records that they need, see [`anti_entropy`](crate::anti_entropy).
+//! New homes do not wait for handoff. They fetch the records that they need through [`anti_entropy`](crate::anti_entropy).
 
 mod planted_bugs;
 #[cfg(test)]
@@ -38,11 +36,11 @@ use crate::version::Siblings;
 #[derive(Debug, Default)]
 pub(crate) struct OwnershipHandoff {
     partition_list: PartitionList,
-    /// Partitions that may have records which belong to other nodes.
+    /// The partitions that may have records that belong to other nodes.
     unchecked: BTreeSet<Partition>,
     pass: Option<Pass>,
     timer: Option<Instant>,
-    /// The number of records that were moved to their homes since the start.
+    /// The number of records handed off since this node started.
     pub records_given: u64,
 }
 
@@ -62,14 +60,14 @@ struct Pass {
     partition: Partition,
     ring: RingVersion,
     records: BTreeMap<Key, RecordTransfer>,
-    /// Questions and writes that the homes have not answered.
+    /// The confirmation requests and writes that the homes have not answered.
     requests: BTreeMap<OpId, (Key, NodeId)>,
     deletions_in_flight: usize,
-    /// Some record could not be moved, so the partition needs another pass.
+    /// Whether some record could not be moved, so that the partition needs another pass.
     is_incomplete: bool,
-    /// The next page starts after this key. `None`: the current page is the last one.
+    /// The key after which the next page starts. `None` if the current page is the last.
     next: Option<Key>,
-    /// The next page waits for the background budget, which has admitted this number of records.
+    /// The size of the next page, while it waits for the background budget.
     throttled: Option<u32>,
     last_step: Option<LastStep>,
 }
@@ -87,7 +85,7 @@ impl OwnershipHandoff {
         self.schedule_pass(cx);
     }
 
-    /// `result` lists the partitions that have records. If the store failed, all partitions are checked.
+    /// Handles the list of partitions that have records. If the store failed, all partitions are checked.
     pub fn on_occupied(&mut self, cx: &mut Cx, result: Result<Vec<Partition>, StorageError>) {
         let me = cx.me();
         let n = cx.n();
@@ -127,8 +125,7 @@ impl OwnershipHandoff {
     pub fn on_timer(&mut self, cx: &mut Cx) {
         self.timer = None;
         if cx.env.cluster.is_gone(cx.me()) {
-            // The other nodes ignore a node that has left, because its records may be older than deletes that were reaped since. It
-            // still has records if it was removed as dead, or started on an old copy of its disk.
+            // The other nodes ignore a former member, because its records may predate deletes that have since been reaped. It still has records if it was removed as dead, or started on a stale disk.
             cx.env.peer_requests.end_all(Requester::Handoff);
             *self = Self { records_given: self.records_given, ..Self::default() };
             return;
@@ -173,8 +170,7 @@ impl OwnershipHandoff {
         Some(pass)
     }
 
-    /// Returns the partitions of other nodes for which the store has not applied all updates. It may answer a scan before it
-    /// applies them, so a record that is not there yet would be overlooked.
+    /// Returns the partitions of other nodes for which the store has pending updates. It may answer a scan before it applies them, and so overlook a new record.
     fn foreign_partitions_in_update(cx: &Cx) -> BTreeSet<Partition> {
         let me = cx.me();
         let n = cx.n();
@@ -242,7 +238,7 @@ impl OwnershipHandoff {
         }
     }
 
-    /// Handles the reply of a home to a question or a write.
+    /// Handles a home's reply to a confirmation request or a write.
     pub fn on_write_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<(), ReplicaError>) {
         let Some(pass) = &mut self.pass else { return };
         let Some((key, home)) = pass.requests.remove(&op) else { return };
@@ -267,8 +263,7 @@ impl OwnershipHandoff {
         self.finish_page_if_done(cx);
     }
 
-    /// Deletes a record, because all homes durably store its state. If the ring has changed since they were asked,
-    /// other nodes may be homes now, and the record stays.
+    /// Deletes a record whose state all homes have durably stored. If the ring has changed since they were asked, the key may have different homes, and the record stays.
     fn drop_record(&mut self, cx: &mut Cx, key: &Key) {
         let Some(pass) = &mut self.pass else { return };
         let Some(transfer) = pass.records.remove(key) else { return };
@@ -289,19 +284,18 @@ impl OwnershipHandoff {
         self.finish_deletion(cx, true);
     }
 
-    /// Schedules another check of a record that the store refused to delete, because it has changed or has hints by
-    /// now.
+    /// Schedules another check of a record that the store did not delete, because it has changed or has hints.
     pub fn on_kept(&mut self, cx: &mut Cx, key: &Key) {
         let partition = cx.env.cluster.ring.partition(key.token());
         self.finish_deletion(cx, false);
         self.schedule_check(cx, partition);
     }
 
-    /// `is_gone` is false if the record may still be here.
+    /// Counts a finished deletion. `is_gone` is `false` if the record may still exist.
     pub fn finish_deletion(&mut self, cx: &mut Cx, is_gone: bool) {
         let Some(pass) = &mut self.pass else { return };
         pass.is_incomplete |= !is_gone;
-        // The deletion may belong to an abandoned pass. It must not end the current one while that waits for its next page.
+        // The deletion may belong to an abandoned pass. It must not end the current one while that is waiting for its next page.
         if pass.deletions_in_flight > 0 {
             pass.deletions_in_flight -= 1;
             self.finish_page_if_done(cx);
@@ -329,7 +323,7 @@ impl OwnershipHandoff {
         self.start_next_pass(cx);
     }
 
-    /// Does not pause, because most passes need only one scan.
+    /// Starts the next pass without a pause, because most passes need only one scan.
     fn start_next_pass(&mut self, cx: &mut Cx) {
         if self.partition_list == PartitionList::Outdated || !self.unchecked.is_empty() {
             cx.rearm(&mut self.timer, cx.time(), Timer::Handoff);
@@ -364,7 +358,7 @@ impl OwnershipHandoff {
             assert!(!transfer.unconfirmed.is_empty(), "handoff keeps a record that all homes have confirmed");
             assert!(
                 !transfer.unconfirmed.contains(&node.env.config.node),
-                "a home hands its own record over"
+                "a home hands off its own record"
             );
         }
     }

@@ -1,27 +1,20 @@
-//! Reaping deletes a tombstone once no older version of its key can come back.
+//! Reaping: permanently deletes a tombstone once no older version of its key can come back.
 //!
-//! The first home of a key asks **every** member of the cluster, and not only the homes:
+//! The first home of a key asks **every** member of the cluster, not only the homes, to confirm that:
 //!
-//! - A home must store exactly this tombstone, without a hint.
-//! - Any other node must store nothing for the key.
-//! - No node may have a request for the key in progress.
+//! - If it is a home, it stores exactly this tombstone, without a hint.
+//! - Otherwise, it stores nothing for the key.
+//! - It has no request for the key in progress.
 //!
-//! All members must agree twice. Each round names a [fence](crate::membership::Cluster::fence), which is higher than any
-//! that a member had in the round before. A member saves that fence before it [answers](member), and from then on
-//! [refuses](WriteBarrier) writes of these keys with a lower one. So a write that was in flight during the first round, and
-//! may be older than the tombstone, arrives nowhere after the second.
+//! All members must agree twice. Each round has a [fence](crate::membership::Cluster::fence) that is higher than any that a member had in the previous round. A member saves that fence before it [answers](member), and from then on [rejects](WriteBarrier) writes of these keys with a lower one. So a write that was in flight during the first round, and may be older than the tombstone, is accepted nowhere after the second.
 //!
-//! Then each home deletes the tombstone, but only if its state is still that tombstone. A node that is down cannot
-//! agree, so no tombstones are reaped while a member is down. Time only decides when the first home tries
-//! ([`Config::reap_after`](crate::Config)), and never whether it is safe.
+//! Then each home deletes the tombstone, unless the state has changed. A node that is down cannot agree, so nothing is reaped while a member is down. Time only decides when the first home tries ([`Config::reap_after`](crate::Config)), never whether it is safe.
 //!
-//! With a [retention], the members agree three times, the tombstone waits, and they agree three times again.
+//! With [retention], the members agree three times, the tombstone waits, and they agree three more times.
 //!
-//! Before a tombstone goes, the cluster's state records the fence of its agreement. Nodes recognise by it which old
-//! copies of their disks may hold reaped values.
+//! Before a tombstone is deleted, the cluster state records the fence under which that was agreed. Nodes use it to recognize which stale disks may contain reaped values.
 //!
-//! If a home misses the request to delete its tombstone, anti-entropy spreads the tombstone again, and it is reaped
-//! again.
+//! If a home misses the request to delete its tombstone, anti-entropy spreads the tombstone again, and it is reaped again.
 
 mod barrier;
 mod member;
@@ -50,7 +43,7 @@ use crate::storage::{Page, StorageError};
 use crate::time::Instant;
 use crate::version::Digest;
 
-/// The maximum number of keys in one round.
+/// The maximum number of tombstones that the members agree to delete in one round.
 pub const REAP_BATCH_MAX: usize = 64;
 
 /// The sizes of the reaper's batches and queues.
@@ -58,11 +51,9 @@ pub const REAP_BATCH_MAX: usize = 64;
 pub struct ReapLimits {
     /// The number of keys in a round or a page, at most [`REAP_BATCH_MAX`].
     pub batch_max: u32,
-    /// The number of remembered tombstones at which the scan pauses. Each one waits several times for
-    /// [`Config::reap_after`](crate::Config), so this number limits how many a node reaps in a second.
+    /// The number of queued tombstones at which the scan pauses. Each waits for [`Config::reap_after`](crate::Config) several times, so this limits how many a node reaps per second.
     pub candidates_max: u32,
-    /// The number of unfinished deletions and stamps at which a node pauses its scan and its answers. So the slowest disk
-    /// sets the pace of all reapers.
+    /// The number of pending deletions and retention timestamps at which a node pauses its scan and its answers. So the slowest disk sets the pace of all reapers.
     pub waiting_drops_max: u32,
 }
 
@@ -76,27 +67,27 @@ impl Default for ReapLimits {
 pub(crate) struct Reaper {
     /// The tombstones that wait for their next round, earliest first.
     candidates: VecDeque<Candidate>,
-    /// The keys of `candidates` and of `round`. A newer tombstone of such a key waits until the older one was disputed.
+    /// The keys in `candidates` and in `round`. A newer tombstone of such a key waits until a member has rejected the older one.
     known: BTreeSet<Key>,
     round: Option<Round>,
-    /// The scan for tombstones that is in progress. Its next page starts after this key. `None`: the last scan is over.
+    /// The cursor of the scan for tombstones: the key after which its next page starts. `None` if the last scan has finished.
     scan: Option<Option<Key>>,
     /// Whether the store is reading a page of tombstones.
     is_reading: bool,
     budget: Budget,
-    /// The latest question of each reaper, this one included, until this node can look at its keys.
+    /// The latest question from each reaper, including this one, until this node can read its keys.
     questions: BTreeMap<NodeId, Question>,
-    /// The tombstones that each home has to delete once this node has saved the fence of their reaping.
+    /// The tombstones that each home has to delete, once this node has saved the fence under which they are reaped.
     drops: BTreeMap<NodeId, Vec<(Key, Digest)>>,
-    /// The deletions and stamps that wait until the store has room for them.
+    /// The deletions and retention timestamps that wait until the store has room for them.
     updates: VecDeque<(Key, Update, Waiter)>,
-    /// The number of deletions and stamps that the store is working on.
+    /// The number of such updates that the store is working on.
     updates_running: usize,
-    /// The fence of the last agreement to delete tombstones, until the cluster's state records it.
+    /// The fence of the last agreement to delete tombstones, until the cluster state records it.
     fence_to_announce: Option<u64>,
-    /// The fence of the last round that has stamped tombstones, until the cluster's state records it.
+    /// The fence of the last round that set retention timestamps, until the cluster state records it.
     stamping_fence: Option<u64>,
-    /// The number of tombstones that this node has deleted since its start.
+    /// The number of tombstones that this node has deleted since it started.
     pub reaped: u64,
 }
 
@@ -125,7 +116,7 @@ struct Round {
     premises: Premises,
     /// The members that have not replied yet. At first, this includes this node.
     unanswered: BTreeSet<NodeId>,
-    /// The tombstones on which all members that have replied agree.
+    /// The tombstones on which all replies so far agree.
     candidates: Vec<Candidate>,
     /// The minimum fence that the members must have in order to agree.
     fence: u64,
@@ -135,8 +126,7 @@ struct Round {
     asked_at: Instant,
 }
 
-/// The replies of a round count only while these stay the same. Otherwise keys have other homes, or a member has gone back
-/// to an old copy of its disk since it replied.
+/// What must stay the same for the replies of a round to count. Otherwise keys have different homes, or a member has reverted to a stale disk since it replied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Premises {
     ring: RingVersion,
@@ -156,8 +146,7 @@ impl Reaper {
         }
     }
 
-    /// Repeats an overdue question, and begins the next scan for tombstones. A round has no time limit, because a slow disk
-    /// would exceed it each time.
+    /// Resends an overdue question, and starts the next scan for tombstones. A round has no timeout, because a slow disk would exceed it every time.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         Self::schedule_scan(cx);
         let is_overdue = |round: &mut Round| cx.time().since(round.asked_at) >= cx.env.config.request_timeout;
@@ -178,8 +167,7 @@ impl Reaper {
         self.proceed(cx);
     }
 
-    /// Starts a round for the tombstones that are due, and reads the next page of tombstones, as far as the background
-    /// budget allows it. Rounds come first, because only they make the number of tombstones smaller.
+    /// Starts a round for the tombstones that are due, and reads the next page of tombstones, as far as the background budget allows. Rounds come first, because only they reduce the number of tombstones.
     fn proceed(&mut self, cx: &mut Cx) {
         if !self.store_keeps_up(cx) {
             return;
@@ -197,8 +185,7 @@ impl Reaper {
         }
     }
 
-    /// Checks whether the background budget allows a round or a page now. If not, the reaper continues later. Their
-    /// tombstones are charged afterwards, so that scans which find none leave the budget to other work.
+    /// Returns whether the background budget allows a round or a page now. If not, the reaper continues later. The tombstones are charged afterwards, so that scans that find none leave the budget to other work.
     fn take_budget(&mut self, cx: &mut Cx) -> bool {
         match self.budget {
             Budget::Awaited => return false,
@@ -218,7 +205,7 @@ impl Reaper {
         is_granted
     }
 
-    /// Makes candidates of the tombstones whose first home is this node.
+    /// Queues the tombstones whose first home is this node.
     pub fn on_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {
         self.is_reading = false;
         let Ok(page) = result else { return };
@@ -242,8 +229,8 @@ impl Reaper {
     }
 
     fn enqueue(&mut self, candidate: Candidate) {
-        let at = self.candidates.partition_point(|other| other.due <= candidate.due);
-        self.candidates.insert(at, candidate);
+        let index = self.candidates.partition_point(|other| other.due <= candidate.due);
+        self.candidates.insert(index, candidate);
     }
 
     fn voters(cx: &Cx) -> BTreeSet<NodeId> {
@@ -258,8 +245,7 @@ impl Reaper {
             && !cx.env.may_have_unknown_peers()
     }
 
-    /// Starts a round. The fence rises only if it has not risen since the previous round of some candidate, so about once in
-    /// `reap_after`, however many nodes reap.
+    /// Starts a round. The fence is raised only if it has not been since some candidate's previous round, so about once per `reap_after`, however many nodes reap.
     fn start_round(&mut self, cx: &mut Cx) {
         let now = cx.time();
         let due = self.candidates.partition_point(|candidate| candidate.due <= now);
@@ -285,7 +271,7 @@ impl Reaper {
     fn ask(&mut self, cx: &mut Cx, round: Round) {
         let Round { op, fence, .. } = round;
         let keys: Vec<(Key, Digest)> =
-            round.candidates.iter().map(|it| (it.key.clone(), it.digest)).collect();
+            round.candidates.iter().map(|candidate| (candidate.key.clone(), candidate.digest)).collect();
         for &member in &round.unanswered {
             if member == cx.me() {
                 self.on_ask(cx, member, op, keys.clone(), fence);
@@ -301,8 +287,7 @@ impl Reaper {
         round.candidates.into_iter().for_each(|candidate| self.enqueue(candidate));
     }
 
-    /// Handles the reply of `from`, which agrees to reap `keys` and has the fence `fence`. The other tombstones of the round
-    /// start from the beginning when a scan finds them again.
+    /// Handles the reply of `from`, which has this `fence` and agrees to reap `keys`. The other tombstones of the round start over when a scan finds them again.
     pub fn on_agree(&mut self, cx: &mut Cx, from: NodeId, op: OpId, keys: &[Key], fence: u64) {
         let Some(round) = self.round.as_mut().filter(|round| round.op == op) else { return };
         if fence < round.fence || !round.unanswered.remove(&from) {
@@ -324,7 +309,7 @@ impl Reaper {
         self.proceed(cx);
     }
 
-    /// Gives each tombstone of a completed round its next round, or else a stamp, or else deletes it.
+    /// Advances each tombstone of a completed round: to another round, to a retention timestamp, or to its deletion.
     fn apply_agreement(&mut self, cx: &Cx, round: Round) {
         let reap_after = cx.env.config.reap_after.unwrap_or_default();
         let retention = retention::in_force(cx);
@@ -349,7 +334,7 @@ impl Reaper {
         }
     }
 
-    /// Queues the deletion of a tombstone. No disk with a higher fence than `fence` may hold an older version of its key.
+    /// Queues the deletion of a tombstone. No disk with a fence above `fence` may have an older version of its key.
     fn drop_on_all_homes(&mut self, cx: &Cx, key: &Key, digest: Digest, fence: u64) {
         if !planted_bugs::skips_members(cx) {
             self.fence_to_announce = self.fence_to_announce.max(Some(fence));
@@ -368,7 +353,7 @@ impl Reaper {
             self.known.len() < (candidates_max + batch_max) as usize,
             "the reaper remembers too many tombstones"
         );
-        assert!(self.fence_to_announce.is_none(), "the cluster's state lacks the fence of a reaping");
+        assert!(self.fence_to_announce.is_none(), "the cluster state lacks the fence of a reaping");
         if node.env.config.reap_after.is_some() {
             assert!(node.may_have_timer(Timer::Reap), "the reaper has no timer");
         }

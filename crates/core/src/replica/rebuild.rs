@@ -1,15 +1,11 @@
 //! Rebuilds damaged records: a record that fails its checksum is replaced with the state of the other homes.
 //!
-//! Until then, the store neither reads nor changes the record, and this replica has no vote on the key. The damaged
-//! record may have contained an acknowledged write that only one other home has. Therefore this node asks *all* other
-//! homes, and not just a quorum. There are two exceptions:
+//! Until then, the store neither reads nor changes the record, and this replica does not count towards quorums for the key. The record may have contained an acknowledged write that only one other home has, so this node asks *all* other homes, not just a quorum. There are two exceptions:
 //!
 //! - It does not wait for a home that has left the cluster or was removed.
-//! - Once all others have replied, it does not wait for a home whose own record is damaged, or that has had no vote
-//!   for a long time. Otherwise, two such homes would wait for each other.
+//! - Once all others have replied, it does not wait for a home whose own record is damaged, or that has been recovering for a long time. Two such homes would otherwise wait for each other.
 //!
-//! If this node is not a home of the key, it was only a fallback, and it deletes the damaged record. If the key has
-//! no other home, the record stays as it is, so that an operator can deal with it.
+//! If this node is not a home of the key, it was only a fallback, and deletes the damaged record. If the key has no other home, the record is left for an operator to deal with.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -29,7 +25,7 @@ use crate::version::Siblings;
 
 /// The maximum number of records that are rebuilt at a time. Others are detected again at the next access.
 const RECORDS_MAX: usize = 1_024;
-/// After this number of replies that a home has no vote, this node no longer waits for that home.
+/// After this many replies that a home is recovering, this node stops waiting for it.
 const VOTELESS_REPLIES_MAX: u32 = 20;
 
 #[derive(Debug, Default)]
@@ -46,11 +42,10 @@ struct Rebuild {
     merged: Siblings,
     /// The other homes that have not sent their state yet.
     missing: BTreeSet<NodeId>,
-    /// The homes in `missing` for which this node does not wait. Their own record is damaged, or they have had no vote for
-    /// a long time.
+    /// The homes in `missing` that this node does not wait for, because their own record is damaged, or they have been recovering for a long time.
     excused: BTreeSet<NodeId>,
     voteless_replies: BTreeMap<NodeId, u32>,
-    /// At least one home has sent its state, even if that was empty.
+    /// Whether at least one home has sent its state, even an empty one.
     has_state: bool,
 }
 
@@ -71,7 +66,7 @@ impl Rebuild {
         })
     }
 
-    /// Checks whether all homes that can reply have done so, and at least one of them has sent its state.
+    /// Returns whether all homes that can reply have done so, and at least one has sent its state.
     fn is_complete(&self) -> bool {
         self.has_state && self.missing.is_subset(&self.excused)
     }
@@ -98,8 +93,7 @@ impl RecordRebuilder {
         self.records.contains_key(key)
     }
 
-    /// Asks the homes that have not replied. If all have replied, the function replaces the record with their merged
-    /// state.
+    /// Asks the homes that have not replied. Once all have, replaces the record with their merged state.
     fn continue_rebuild(&mut self, cx: &mut Cx, key: &Key) {
         let Some(rebuild) = self.records.get_mut(key) else { return };
         if rebuild.missing.is_empty() {
@@ -107,7 +101,7 @@ impl RecordRebuilder {
             return cx.apply(key.clone(), update, Waiter::Rebuild);
         }
         for home in rebuild.missing.iter().copied() {
-            // A repeated read keeps its id, so that the reply counts however long a large record takes.
+            // A retried read keeps its ID, so that the reply counts however long a large record takes.
             let open = self.reads.iter().find(|(_, read)| (&read.0, read.1) == (key, home));
             let op = open.map_or_else(|| cx.next_request(Requester::Rebuilder), |(op, _)| *op);
             self.reads.insert(op, (key.clone(), home));
@@ -118,7 +112,7 @@ impl RecordRebuilder {
         }
     }
 
-    /// Repeats the request to the homes that have not replied. After a ring change, the key may have other homes.
+    /// Asks the homes that have not replied again. After a ring change, the key may have different homes.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         self.timer = None;
         self.end_finished_reads(cx);
@@ -135,7 +129,7 @@ impl RecordRebuilder {
         }
     }
 
-    /// Restarts the rebuild if the ring has changed. Otherwise, it removes the homes that have left the cluster.
+    /// Restarts the rebuild if the ring has changed, and otherwise stops waiting for homes that have left the cluster.
     fn update_homes(&mut self, cx: &mut Cx, key: &Key) {
         let Some(rebuild) = self.records.get_mut(key) else { return };
         if rebuild.ring == cx.env.cluster.ring.version() {
@@ -183,7 +177,7 @@ impl RecordRebuilder {
         cx.event(Event::RecordMended { key });
     }
 
-    /// Gives up a rebuild whose record the store did not write. The damage is detected again at the next access.
+    /// Abandons a rebuild whose record the store did not write. The damage is detected again at the next access.
     pub fn on_failed(&mut self, key: &Key) {
         self.records.remove(key);
     }

@@ -1,7 +1,6 @@
-//! Defines the record: everything that a store keeps for one key.
+//! The record: everything that a store keeps for one key.
 //!
-//! The core never reads a record in order to change it and write it back. Instead, it sends an [`Update`] to the
-//! store. The store (or the simulated disk) calls [`Update::apply`] with the stored record, and writes the result.
+//! The core never reads a record to modify it and write it back. Instead it sends an [`Update`] to the store, which calls [`Update::apply`] on the stored record and writes the result.
 
 mod coordinate;
 mod limits;
@@ -26,34 +25,36 @@ use crate::id::{NodeId, RequestId};
 use crate::time::WallTime;
 use crate::version::{Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version};
 
+/// Everything that a store keeps for one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Record {
     /// The state of the key. This is the only part that the node sends to other nodes.
     pub siblings: Siblings,
-    /// The last dot that *this store* issued for the key. It allows the store to continue the count of that actor.
-    /// `None`: a merge created the record.
+    /// The last dot that *this store* issued for the key, from which it continues counting. `None` if a merge created the record.
     pub last_dot: Option<Dot>,
-    /// The last stamp since `last_dot` was issued. It [counts](Self::is_stamped) only while the state is the stamped one.
+    /// The latest retention timestamp since `last_dot` was issued. It is only [valid](Self::is_stamped) while the state is unchanged.
     pub stamp: Option<Stamp>,
-    /// The homes that still miss the state of this record: one hint for each. The list is sorted and has no duplicates.
+    /// The homes that still lack the state of this record, sorted and without duplicates.
     pub hints: Vec<NodeId>,
 }
 
 /// A client's write, which the coordinator sends to its store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Write {
-    /// If the record already contains a version from this request with the same value, no second one is created.
+    /// The ID of the client's request. If the record already has a version with this ID and the same value, no second one is created.
     pub request: RequestId,
+    /// The versions that the client had read, which the write replaces.
     pub context: Context,
+    /// The new value, or the operation on a data type.
     pub value: WriteContent,
     /// The result of [`Context::write_time`] on the node that received the client's request.
     pub written_at: WallTime,
-    /// The node that received the request has determined this too. A delete has no expiry.
+    /// When the value expires, as determined by the node that received the request. A delete has no expiry.
     pub expiry: Expiry,
 }
 
 impl Write {
-    /// Returns a number that is the same for all repetitions of this write.
+    /// Returns an ID that is the same for all attempts of this write.
     pub(crate) fn identity(&self) -> RequestId {
         match &self.value {
             WriteContent::Value(value) => identity(self.request, Some(value)),
@@ -61,9 +62,8 @@ impl Write {
         }
     }
 
-    /// Returns the dot of this write if it was coordinated before: `state` contains its version, or knows the dot `made`.
-    /// If a numbered attempt of it was replaced, the dot of the replacement stands for it.
-    pub(crate) fn dot_in(&self, state: &Siblings, made: Option<Dot>) -> Option<Dot> {
+    /// Returns the dot of this write if it has already been applied: `state` contains its version, or covers `earlier_dot`. If a numbered attempt of it has been replaced, returns the dot of the replacement.
+    pub(crate) fn dot_in(&self, state: &Siblings, earlier_dot: Option<Dot>) -> Option<Dot> {
         let is_own = |version: &&Version| {
             version.request == self.request
                 && !version.has_expired()
@@ -72,17 +72,16 @@ impl Write {
                     WriteContent::Changed(_) => matches!(version.value, Value::DataType(_)),
                 }
         };
-        let is_known = |made: &Dot| state.counter(made.actor) >= made.counter;
-        let is_heir = |version: &&Version| {
+        let is_known = |dot: &Dot| state.counter(dot.actor) >= dot.counter;
+        let is_successor = |version: &&Version| {
             matches!(self.value, WriteContent::Value(_)) && version.past.attempt_of(self.request) > 0
         };
         let own = state.versions().iter().find(is_own).map(|version| version.dot);
-        own.or(made.filter(is_known)).or_else(|| Some(state.versions().iter().find(is_heir)?.dot))
+        own.or(earlier_dot.filter(is_known)).or_else(|| Some(state.versions().iter().find(is_successor)?.dot))
     }
 }
 
-/// Combines the id of a request with the value that it writes. Clients choose the ids, and if they use one for two values, the
-/// second write must not pass as a repetition. A data type does not show the change that made it, so there the id alone counts.
+/// Combines a request ID with the value that it writes. Clients choose the IDs, and if one is reused for a different value, the second write must not be mistaken for a retry. A data type does not show which operation produced it, so there only the ID counts.
 pub(crate) fn identity(request: RequestId, value: Option<&Value>) -> RequestId {
     let content = match value {
         Some(Value::Data(data)) => xxh3_128(data),
@@ -92,15 +91,19 @@ pub(crate) fn identity(request: RequestId, value: Option<&Value>) -> RequestId {
     RequestId(request.0 ^ content)
 }
 
+/// What a [`Write`] stores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteContent {
+    /// A new value, or a tombstone.
     Value(Value),
-    /// A change to the stored data type. The change has its own context, which limits what it removes. That context
-    /// does not decide which versions are replaced: the new version replaces those that the change was applied to.
+    /// An operation on the stored data type.
+    ///
+    /// The operation has its own context, which limits what it removes, but does not decide which versions are replaced. The new version replaces those to which the operation was applied.
     Changed(Arc<Mutation>),
 }
 
 impl WriteContent {
+    /// Returns the size of the value or the operation, in bytes.
     pub fn value_bytes(&self) -> u64 {
         match self {
             Self::Value(Value::Data(data)) => data.len() as u64,
@@ -117,8 +120,7 @@ impl From<Value> for WriteContent {
     }
 }
 
-/// Hashes a new value exactly like the value alone. Digests of traces depend on this, because writes had no other
-/// content in earlier releases.
+/// Hashes [`WriteContent::Value`] exactly like the bare value, so that traces have the same digests in all releases.
 impl Hash for WriteContent {
     fn hash<H: Hasher>(&self, state: &mut H) {
         // `Value` uses the discriminants 0 to 2.
@@ -143,11 +145,11 @@ impl Record {
         self.siblings = self.siblings.expired(now).without_values_behind_tombstone(policy);
     }
 
-    /// Returns those of `homes` that had no hint before.
+    /// Adds hints for `homes`. Returns those that had none.
     fn add_hints(&mut self, homes: impl IntoIterator<Item = NodeId>) -> Vec<NodeId> {
         let mut add = |home: &NodeId| {
-            let at = self.hints.binary_search(home);
-            at.map_err(|at| self.hints.insert(at, *home)).is_err()
+            let position = self.hints.binary_search(home);
+            position.map_err(|index| self.hints.insert(index, *home)).is_err()
         };
         homes.into_iter().filter(|home| add(home)).collect()
     }
@@ -156,8 +158,7 @@ impl Record {
         self.hints.binary_search(&home).is_ok()
     }
 
-    /// Deletes the hint for `home` if `home` durably stores exactly the state of this record. Apart from a
-    /// redirection, no other code deletes a single hint.
+    /// Deletes the hint for `home` if the state that it has durably stored is still that of this record. Apart from a redirection, this is the only place that deletes a single hint.
     fn delete_hint(&mut self, home: NodeId, delivered: Digest) {
         if self.siblings.digest() == delivered {
             self.hints.retain(|&hint| hint != home);

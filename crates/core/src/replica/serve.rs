@@ -11,11 +11,12 @@ use crate::pending_storage::Waiter;
 use crate::storage::StorageError;
 use crate::version::{Digest, Siblings};
 
-/// The server has no state: each pending storage request carries what the reply needs.
+/// The handlers for a replica's requests. They need no state, because each pending storage request carries what its reply needs.
 #[derive(Debug)]
 pub(crate) struct ReplicaServer;
 
 impl ReplicaServer {
+    /// Starts reading the local copy of `key` for the coordinator `from`.
     pub fn on_read(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64>) {
         if cx.storage_has_room() && cx.admits_read(&key) {
             let read = StorageOp::Read { key: key.clone() };
@@ -25,6 +26,7 @@ impl ReplicaServer {
         }
     }
 
+    /// Replies with the state that the store has read, or only with its digest if it is large and the request allows that.
     pub fn on_read_done(
         cx: &mut Cx,
         from: NodeId,
@@ -43,8 +45,7 @@ impl ReplicaServer {
         }
     }
 
-    /// Returns an error instead of an empty result if this node is still recovering the key's partition. It cannot
-    /// know then whether the key exists.
+    /// Turns an empty result into an error while this node is recovering the key's partition, because it cannot know whether the key exists.
     pub fn unless_recovering(
         cx: &Cx,
         key: &Key,
@@ -59,7 +60,7 @@ impl ReplicaServer {
         }
     }
 
-    /// Confirms that this node stores exactly the state `digest`. The reply waits until that state is durable.
+    /// Confirms that this node stores exactly the state with this `digest`. The reply waits until that state is durable.
     pub fn on_confirm(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest: Digest) {
         if cx.storage_has_room() {
             cx.apply(key, Update::Confirm, Waiter::Confirm { from, op, digest });
@@ -80,6 +81,7 @@ impl ReplicaServer {
         is_refused
     }
 
+    /// Merges `siblings` into the local record, with a hint if this node stands in for `hint_home`. The reply waits until that is durable.
     pub fn on_write(
         cx: &mut Cx,
         from: NodeId,
@@ -124,7 +126,7 @@ mod tests {
     use crate::cx::WAITING_VALUE_BYTES_MAX;
     use crate::replica::test_node::{TestNode, data, state};
 
-    /// The other homes may be faster, so no client waits for the disk of this node.
+    /// The other homes may be faster, so no client waits for this node's disk.
     #[test]
     fn a_home_refuses_writes_while_too_many_values_wait_for_its_disk() {
         let mut node = TestNode::new();

@@ -1,5 +1,4 @@
-//! Provides a node for unit tests of a single state machine. The test plays the disk, the peers and the clock, and
-//! checks what the state machine requests.
+//! A node for unit tests of a single state machine. The test acts as the disk, the peers and the clock, and checks what the state machine requests.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -100,7 +99,7 @@ impl TestNode {
         core::mem::take(&mut self.events)
     }
 
-    /// Takes the writes and confirmation requests that were sent. It returns their receivers and operations.
+    /// Takes the writes and confirmation requests that were sent, and returns their receivers and operations.
     pub fn take_ops(&mut self) -> Vec<(NodeId, OpId)> {
         let op = |message| match message {
             Message::Replica(ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. }) => op,
@@ -146,23 +145,23 @@ impl TestNode {
         });
     }
 
-    /// Changes the owners of partitions, and completes the ring change at once.
+    /// Changes the owners of partitions, and completes the ring change immediately.
     pub fn move_partitions(&mut self, owner: impl Fn(usize, NodeId) -> NodeId) {
         self.change_cluster(|cluster| {
-            let owners = cluster.ring.owners().iter().enumerate().map(|(at, node)| owner(at, *node));
+            let owners = cluster.ring.owners().iter().enumerate().map(|(index, node)| owner(index, *node));
             cluster.ring = cluster.ring.moving_to(owners.collect()).advanced().advanced();
             assert_eq!(cluster.ring.phase(), None);
         });
         self.confirm_ring_on_all_members();
     }
 
-    /// Shifts all owners by one partition, so that every partition gets other homes.
+    /// Shifts all owners by one partition, so that every partition gets different homes.
     pub fn rotate_ring(&mut self) {
         let owners = self.env.cluster.ring.owners().to_vec();
-        self.move_partitions(|at, _| owners[(at + 1) % owners.len()]);
+        self.move_partitions(|index, _| owners[(index + 1) % owners.len()]);
     }
 
-    /// Returns `count` keys that have exactly these homes in this order. The keys are sorted.
+    /// Returns `count` sorted keys that have exactly these homes, in this order.
     pub fn keys(&self, homes: [u64; 3], count: usize) -> Vec<Key> {
         let ring = &self.env.cluster.ring;
         let all = (0_u32..).map(|i| Key::new(b"carts", &i.to_be_bytes()));

@@ -1,10 +1,8 @@
-//! Finds the boot after which a copy of a disk and its original went separate ways. This module has no side effects.
+//! Finds the boot at which a copy of a disk diverged from its original. This module has no side effects.
 //!
-//! A node on an old copy trusts the members that the copy names. If the cluster has other members by now, their word proves
-//! nothing, and a node that was alone has nobody to ask at all. It then acknowledges writes without any doubt, and cannot tell
-//! them later from those that the original had too, and that may have been deleted since.
+//! A node on a stale copy trusts the members that the copy lists. If the cluster has different members by now, their answers prove nothing, and a node that was alone has nobody to ask at all. It then acknowledges writes without suspecting anything. Later, it cannot distinguish them from the writes that the original had too, which may have been deleted since.
 //!
-//! So each store lists its boots in the cluster's state. The boots that the present members do not list have run on the copy.
+//! So each store logs its boots in the cluster state. Any boot that the current members do not list ran on the copy.
 
 use alloc::vec::Vec;
 
@@ -13,12 +11,11 @@ use crate::cx::Env;
 use crate::id::NodeId;
 use crate::membership::{Cluster, Register};
 
-/// A log forgets its oldest boots beyond this number.
+/// The maximum length of a log. Older boots are dropped.
 const BOOTS_MAX: usize = 64;
-/// A store begins no log in a larger cluster, where so many members would have to return from the past together.
+/// A store starts no log in a larger cluster, where too many members would have to be rolled back together.
 const MEMBERS_MAX: usize = 8;
-/// The count of a log is at least the ring's epoch times this. So the log that a copy continues under an old ring never replaces
-/// that of the original, however often the copy is started.
+/// The count of a log is at least this times the ring's epoch. So the log that a copy continues under an old ring never replaces that of the original, however often the copy is started.
 const COUNTS_PER_EPOCH: u64 = 1 << 24;
 
 /// A boot in which a store has served as a member.
@@ -26,7 +23,7 @@ const COUNTS_PER_EPOCH: u64 = 1 << 24;
 pub(crate) struct LoggedBoot {
     pub number: u64,
     pub life: u64,
-    /// The fence at which the boot began to serve.
+    /// The fence when the boot started to serve.
     pub fence: u64,
 }
 
@@ -34,21 +31,21 @@ pub(crate) struct LoggedBoot {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BootLog(pub Register<Vec<LoggedBoot>>);
 
-/// The point at which a copy of a disk was made, as far as the logs tell.
+/// The point at which a disk was copied, according to the logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Fork {
     /// The first boot that the original did not have.
     pub first_boot: u64,
-    /// The fence of the copy before it served on its own, or `None` if it is not known to have served.
+    /// The fence of the copy before it served separately, or `None` if it is not known to have served.
     pub fence: Option<u64>,
 }
 
-/// The other members that a copy names, as they are today.
+/// Whether any of the other members that a copy lists are still members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PeersOfCopy {
     /// While one of them was silent, the copy has recorded its [unreplicated writes](super::unreplicated).
     SomeRemain,
-    /// The copy had no reason to doubt its disk, so every boot in doubt counts as new.
+    /// The copy had no reason to doubt its disk, so every ambiguous boot counts as new.
     NoneRemain,
 }
 
@@ -66,12 +63,12 @@ impl BootLog {
         let boots = self.boots();
         let known = original.boots();
         let shared = boots.iter().rposition(|boot| known.contains(boot));
-        let next = boots.get(shared.map_or(0, |at| at + 1));
-        // The logs can leave a doubt: a boot may have crashed before it saved its entry, or the last shared one is in only one of them.
+        let next = boots.get(shared.map_or(0, |index| index + 1));
+        // The logs can be ambiguous: a boot may have crashed before it saved its entry, or the last shared boot may be in only one of them.
         let first_in_doubt = match (peers, shared) {
             (PeersOfCopy::SomeRemain, None) => return None,
             (PeersOfCopy::SomeRemain, Some(_)) => None,
-            (PeersOfCopy::NoneRemain, Some(at)) => Some(boots[at].number.saturating_add(1)),
+            (PeersOfCopy::NoneRemain, Some(index)) => Some(boots[index].number.saturating_add(1)),
             (PeersOfCopy::NoneRemain, None) => (boots.len() >= BOOTS_MAX).then_some(0),
         };
         let first_boot = first_in_doubt.into_iter().chain(next.map(|boot| boot.number)).min()?;
@@ -80,7 +77,7 @@ impl BootLog {
 }
 
 impl Cluster {
-    /// Records that the member `node` serves in `boot` under the present ring.
+    /// Records that the member `node` serves in `boot` under the current ring.
     pub(crate) fn log_boot(&mut self, node: NodeId, boot: &Boot) {
         let BootLog(Register { count, value: mut boots, .. }) = self.boot_log(boot.store);
         if !self.is_active(node) || (boots.is_empty() && self.active().count() > MEMBERS_MAX) {
@@ -143,7 +140,7 @@ mod tests {
 
     cartwheel_laws::laws! {
         fn the_fork_is_found_however_often_each_side_has_started(shared: u8, of_original: u8, of_copy: u8) -> bool {
-            let [shared, of_original, of_copy] = [shared, of_original, of_copy].map(|it| u64::from(it % 60));
+            let [shared, of_original, of_copy] = [shared, of_original, of_copy].map(|count| u64::from(count % 60));
             let at_copy = after_boots(&alone(), 0..=shared, 1);
             let copy = after_boots(&at_copy, shared + 1..=shared + of_copy, 2);
             let mut original = after_boots(&at_copy, shared + 1..=shared + of_original, 1);

@@ -1,6 +1,6 @@
 //! The signs by which a node learns from a peer that its own disk is stale, lost or damaged.
 //!
-//! Boot counts alone cannot tell a copy of a disk from its original, because the copy may have been started more often. So peers also remember [how much a store contained](StoreMark), and the cluster's state records a fence that every member has saved.
+//! Boot counts alone cannot distinguish a copy of a disk from its original, because the copy may have been started more often. So peers also remember [how much a store contained](StoreMark), and the cluster state records a fence that every member has saved.
 
 use super::boot_log::find_fork;
 use super::{LocalData, Stage, Startup};
@@ -31,7 +31,7 @@ impl Startup {
         (self.is_serving() && self.is_confirmed(env)) || self.keeps_stale_data()
     }
 
-    /// Takes the number of a later boot of this store that the members know, so that they accept both. Returns `false` if there is none.
+    /// Adopts the number of a later boot of this store that the members know, so that they accept both. Returns `false` if there is none.
     pub fn adopt_boot_number(&mut self, env: &Env, theirs: &Cluster) -> bool {
         let seen = theirs.members.get(&env.config.node).and_then(|own| own.boots.get(&env.boot.store));
         let Some(seen) = seen.filter(|seen| seen.number >= self.boot.number) else { return false };
@@ -93,8 +93,7 @@ impl Startup {
         }
         let me = env.config.node;
         let own = &env.cluster;
-        // Only a restore counts, because a cancel or a series of changes skips epochs too. Earlier releases leave no other trace of
-        // a restore than the forgotten boots.
+        // Only a restore counts, because a cancellation or a series of changes skips epochs too. On earlier releases, the forgotten boots are the only trace of a restore.
         let is_forgotten = theirs
             .members
             .get(&me)

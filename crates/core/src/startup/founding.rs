@@ -1,6 +1,6 @@
 //! Decides when a node on an empty disk may bootstrap a cluster.
 //!
-//! The disk may be the replacement of a lost one. Several founding members can ask each other. A sole founder has nobody to ask, but if its cluster has grown, the other members keep contacting it. So it listens first.
+//! The disk may be the replacement of a lost one. Several founding members can ask each other. A sole founding member has nobody to ask, but if its cluster has grown, the other members keep contacting it. So it listens first.
 
 use core::time::Duration;
 
@@ -54,8 +54,8 @@ mod tests {
     use crate::membership::LastBoot;
     use crate::ring::Ring;
 
-    /// The first of `heard` decides, among the founders `0..founders`.
-    fn founds(founders: u64, heard: &[u64], wait_s: u8, quiet_s: u8) -> bool {
+    /// Returns whether the first node in `heard` may bootstrap a cluster of the members `0..founders`.
+    fn bootstraps(founders: u64, heard: &[u64], wait_s: u8, quiet_s: u8) -> bool {
         let Some(me) = heard.first() else { return false };
         let founders: Vec<NodeId> = (0..founders).map(NodeId).collect();
         let ring = Ring::new(&founders, 8, 1).unwrap();
@@ -71,13 +71,13 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn two_groups_without_contact_never_both_found(founders: u64, sides: u8) -> bool {
+        fn two_groups_without_contact_never_both_bootstrap(founders: u64, sides: u8) -> bool {
             let (left, right): (Vec<u64>, Vec<u64>) = (0..8).partition(|node| (sides >> node) & 1 == 0);
-            [left, right].iter().any(|group| !founds(founders % 8 + 1, group, 0, 0))
+            [left, right].iter().any(|group| !bootstraps(founders % 8 + 1, group, 0, 0))
         }
 
         fn only_a_sole_founder_waits(wait_s: u8, quiet_s: u8) -> bool {
-            founds(1, &[0], wait_s, quiet_s) == (quiet_s >= wait_s) && founds(3, &[0, 1], wait_s, quiet_s)
+            bootstraps(1, &[0], wait_s, quiet_s) == (quiet_s >= wait_s) && bootstraps(3, &[0, 1], wait_s, quiet_s)
         }
     }
 }

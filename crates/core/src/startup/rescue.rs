@@ -1,14 +1,10 @@
-//! Rescues the writes that a node has coordinated on an old copy of its disk, before it puts that copy aside. That
-//! happens if the copy is too old to be merged, or if the node is no member any more.
+//! Rescues the writes that a node has coordinated on a stale disk, before the disk is quarantined because it is too old to be merged, or the node is no longer a member.
 //!
-//! A node can serve for a while before it learns that its disk is old. With `w = 1`, or beside former members, it then has
-//! the only copy of writes that it has acknowledged. It finds them by their dots, and sends them to their homes. The other versions
-//! may have been deleted and reaped since the copy was made, so it sends them only if their bucket has an `n_val` of 1.
+//! A node can serve for a while before it learns that its disk is stale. With `w = 1`, or with only former members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk was copied, so it sends them only if their bucket has an `n_val` of 1.
 //!
-//! A damaged store has another ID than the one in its dots, and may have forgotten which of its writes had `w = 1`. It sends
-//! each record with a write of its node that is too young for a reaping.
+//! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
 //!
-//! A rescue changes nothing on the disk. After a crash, the next boot does it again.
+//! A rescue changes nothing on the disk. After a crash, the next boot repeats it.
 
 mod order;
 
@@ -36,12 +32,11 @@ use crate::version::{Dot, Siblings, Version};
 
 #[derive(Debug, Default)]
 pub(crate) struct Rescue {
-    /// The number of updates that the store had been given when the pass began, and the first boot to rescue. A change of either
-    /// requires a new pass.
+    /// The number of updates issued to the store when the pass started, and the first boot to rescue. If either changes, a new pass is needed.
     pass: Option<(u64, Option<u64>)>,
-    /// The parts of the store that remain, beginning with the last one.
+    /// The parts of the store that remain to be scanned, in reverse order.
     parts: Vec<Part>,
-    /// The next page of that part starts after this key.
+    /// The next page of the current part starts after this key.
     after: Option<Key>,
     step: Step,
 }
@@ -58,7 +53,7 @@ enum Step {
     #[default]
     Idle,
     Scanning,
-    /// Each record needs the acknowledgement of one receiver.
+    /// Each record must be acknowledged by one receiver.
     Sending {
         unacknowledged: BTreeSet<OpId>,
         next: Option<Key>,
@@ -67,8 +62,7 @@ enum Step {
 }
 
 impl Rescue {
-    /// Takes the next step, if one is due, and returns whether other nodes hold all writes. The store must have no updates to
-    /// work on.
+    /// Takes the next step, if one is due. Returns `true` once other nodes have all the writes. The store must have no pending updates.
     pub fn advance(&mut self, cx: &mut Cx, order: &RescueOrder) -> bool {
         match &self.step {
             Step::Scanning => return false,
@@ -96,8 +90,7 @@ impl Rescue {
         false
     }
 
-    /// Sends the new writes of a page, and returns whether the next step is due. `order` is `None` if the node keeps its data
-    /// after all.
+    /// Sends the new writes in a page, and returns whether the next step is due. `order` is `None` if the node has since decided to keep its data.
     pub fn on_page(
         &mut self,
         cx: &mut Cx,
@@ -116,16 +109,16 @@ impl Rescue {
         };
         let defaults = cx.env.config.effective_props();
         for (key, siblings) in records {
-            // If the bucket has got more homes since the copy, they may not have fetched its keys.
+            // If the bucket has gained homes since the disk was copied, they may not have fetched its keys.
             let is_single = |cluster: &Arc<Cluster>| cluster.effective_props(&key, &defaults).n == 1;
             let is_young = |version: &Version| {
                 version.dot.actor.node == cx.me()
                     && order.written_since.is_some_and(|since| version.written_at >= since)
             };
-            let is_needed_whole = siblings.versions().iter().any(is_young)
+            let needs_all_versions = siblings.versions().iter().any(is_young)
                 || (order.has_single_homes && [&order.cluster, &cx.env.cluster].into_iter().any(is_single));
             let siblings = match first_boot {
-                _ if is_needed_whole => siblings,
+                _ if needs_all_versions => siblings,
                 Some(first) => new_versions(&siblings, cx.env.boot.store, &(first..=cx.env.boot.number)),
                 None => continue,
             };
@@ -194,8 +187,7 @@ impl Rescue {
     }
 }
 
-/// Returns the versions that `store` has created in `boots`. If another node has written on top of one, the function
-/// returns all versions, because a state must stay closed. That node has then got the whole state anyway.
+/// Returns the versions that `store` has created in `boots`. If another node has written on top of one, returns all versions, because a state must stay [closed](Siblings). That node has received the full state anyway.
 fn new_versions(siblings: &Siblings, store: StoreId, boots: &RangeInclusive<u64>) -> Siblings {
     let is_new = |dot: &Dot| dot.actor.store == store && boots.contains(&dot.actor.boot);
     let (new, others): (Vec<&Version>, Vec<&Version>) =

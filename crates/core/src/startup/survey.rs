@@ -14,7 +14,7 @@ use crate::membership::{BootConflict, Cluster, Feature};
 use crate::ring::Phase;
 use crate::time::Instant;
 
-/// The most peers that a node asks after its start.
+/// The maximum number of peers that a node asks after a start.
 pub(crate) const PEERS_ASKED_MAX: usize = 8;
 /// How many gossip intervals an answer or a rejection stays valid. Peers keep repeating them.
 const ANSWER_VALID_INTERVALS: u32 = 5;
@@ -57,11 +57,11 @@ struct PeerAnswer {
     at: Instant,
     data: PeerData,
     boot: Option<u64>,
-    /// Since when this boot of the peer has given the same answer without a break.
+    /// Since when this boot of the peer has continuously given the same answer.
     since: Instant,
 }
 
-/// What a peer says about its own data.
+/// What a peer reports about its own data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PeerData {
     /// It is serving, and has all the data that it should.

@@ -112,7 +112,7 @@ impl UnreplicatedWrites {
     pub fn on_known_to_majority(&mut self, has_hints: bool) {
         self.is_known_to_majority = true;
         self.must_be_saved &= self.is_stale || has_hints || self.awaits_save || !self.unheard.is_empty();
-        // A write that was made in isolation may have no hint: the node may have refused it, or crashed before it.
+        // A write that was made in isolation may have no hint, if the node had no room for one, or crashed before storing it.
         if self.unheard.is_empty() && !self.is_stale {
             self.boots.iter_mut().for_each(|boots| boots.were_heard = true);
         }

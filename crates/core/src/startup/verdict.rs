@@ -1,4 +1,4 @@
-//! The decision what a node does with its disk, as a pure function.
+//! What a node does with its disk, decided by a pure function.
 
 /// Everything that the decision depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //!
 //! A node can store a write and fail before anybody hears of it. The client retries the write elsewhere, and later deletes it. When the node returns, no causal history contains the dot of the first attempt, so the deleted value would come back. Therefore a retry has an [`Attempt`] in its history, which contexts carry into later writes. A version is replaced wherever a history has a later attempt of its request than its own.
 //!
-//! Attempts can have different histories, because each also replaces what its coordinator had. If only the earlier one knows of some write, it leaves a tombstone like an expired value, so that this write stays replaced.
+//! Attempts can have different histories, because each also replaces what its coordinator had. If only the earlier attempt has replaced some write, it leaves a tombstone like that of an expired value, so that this write stays replaced.
 
 #[cfg(test)]
 mod laws;
@@ -14,12 +14,13 @@ use crate::compat::attempt::{Attempt, RequestHash};
 use crate::id::RequestId;
 use crate::time::WallTime;
 
-/// The tombstone of an earlier attempt has expired at the earliest time that a record can hold.
+/// The expiry of an earlier attempt's tombstone: the earliest time that a record can represent.
 const LONG_AGO: Expiry = Expiry(WallTime(1));
 
 impl Context {
-    /// Returns the context for an attempt of `request` that follows `earlier` ones which may have been executed. All attempts
-    /// must have the same value and context. **Another write of the key under the same id would be lost.**
+    /// Returns the context for a retry of `request`, after `earlier` attempts that may have been applied.
+    ///
+    /// All attempts must have the same value and context. **A different write of the key under the same request ID would be lost.**
     #[must_use]
     pub fn with_attempt(mut self, request: RequestId, earlier: u32) -> Self {
         if earlier > 0 {
@@ -32,8 +33,7 @@ impl Context {
         self
     }
 
-    /// Splits what a driver has passed with a change of a data type into the client's context and the attempt entry. An entry alone
-    /// means that the client has sent no context.
+    /// Splits the context that a driver has passed with a data type operation into the client's context and the attempt entry. If there is only the entry, the client sent no context.
     pub(crate) fn split_attempt(passed: Option<Self>, request: RequestId) -> (Option<Self>, Option<Self>) {
         let Some(context) = &passed else { return (None, None) };
         let is_new = |attempt: &Attempt| {
@@ -53,7 +53,7 @@ impl Context {
 }
 
 impl VersionVector {
-    /// Returns the number of the latest attempt of `request` that this vector knows. The first attempt has the number 0.
+    /// Returns the number of the latest attempt of `request` in this vector. The first attempt has the number 0.
     pub fn attempt_of(&self, request: RequestId) -> u64 {
         let attempts = self.attempts().iter().filter(|attempt| attempt.request == RequestHash::of(request));
         attempts.map(|attempt| attempt.number).max().unwrap_or(0)
@@ -76,8 +76,9 @@ impl VersionVector {
 }
 
 impl Version {
-    /// Checks whether this version is, or has replaced, a later attempt of the request of `other`. That never holds for a data
-    /// type, whose version also contains the changes of other requests, even if it has expired here.
+    /// Returns whether this version is, or has replaced, a later attempt of the request that wrote `other`.
+    ///
+    /// This is never the case if `other` is a data type, even an expired one, because its version also contains the operations of other requests.
     pub fn knows_later_attempt_of(&self, other: &Self) -> bool {
         !matches!(other.value, Value::DataType(_))
             && !other.dot.actor.is_change_lane()
@@ -86,7 +87,7 @@ impl Version {
 }
 
 impl Siblings {
-    /// Returns both states without the earlier attempts of repeated requests. `None`: both stay as they are.
+    /// Returns both states without the earlier attempts of retried requests, or `None` if neither changes.
     pub(super) fn without_earlier_attempts<'a>(&'a self, other: &'a Self) -> Option<[Self; 2]> {
         let all = || self.versions().iter().chain(other.versions());
         let mut entries: Vec<RequestHash> =
@@ -95,30 +96,30 @@ impl Siblings {
             return None;
         }
         entries.sort_unstable();
-        let is_repeated =
+        let is_retried =
             |version: &Version| entries.binary_search(&RequestHash::of(version.request)).is_ok();
-        let heirs = |old: &'a Version| all().filter(move |new| new.knows_later_attempt_of(old));
-        let is_earlier = |old: &'a Version| is_repeated(old) && heirs(old).next().is_some();
-        let what_is_left = |old: &'a Version| {
+        let successors = |old: &'a Version| all().filter(move |new| new.knows_later_attempt_of(old));
+        let is_earlier = |old: &'a Version| is_retried(old) && successors(old).next().is_some();
+        let remainder = |old: &'a Version| {
             if !is_earlier(old) {
                 return Some(old.clone());
             }
             let knows_all =
-                |heir: &Version| old.past.actor_entries().iter().all(|&dot| heir.past.contains(dot));
-            // Without a time, the tombstone never wins in a bucket that shows one value.
+                |successor: &Version| old.past.actor_entries().iter().all(|&dot| successor.past.contains(dot));
+            // Without a timestamp, the tombstone never wins in a bucket that shows one value.
             let ended = || Version {
                 value: Value::Tombstone,
                 expiry: LONG_AGO,
                 written_at: WallTime(0),
                 ..old.clone()
             };
-            (!heirs(old).any(knows_all)).then(ended)
+            (!successors(old).any(knows_all)).then(ended)
         };
-        let must_change = |old: &'a Version| is_earlier(old) && what_is_left(old).as_ref() != Some(old);
-        // Versions can replace each other if each has won by its time against a repetition of the other.
+        let must_change = |old: &'a Version| is_earlier(old) && remainder(old).as_ref() != Some(old);
+        // Two versions can replace each other if each has won by timestamp against a retry of the other.
         (all().any(must_change) && !all().all(is_earlier)).then(|| {
             [self, other]
-                .map(|state| Self::from_versions(state.versions().iter().filter_map(what_is_left).collect()))
+                .map(|state| Self::from_versions(state.versions().iter().filter_map(remainder).collect()))
         })
     }
 }

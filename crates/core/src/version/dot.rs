@@ -2,13 +2,16 @@ use core::fmt;
 
 use crate::id::{NodeId, StoreId};
 
-/// Identifies one count of writes. A store uses an actor for one key only, and during one boot. If the store forgets the
-/// key, the next write gets a new actor. An old count is therefore never continued by mistake.
+/// The issuer of a sequence of dots: one store, for one key, during one boot.
+///
+/// If the store forgets the key, the next write gets a new actor, so a counter is never reused by mistake.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Actor {
+    /// The node that coordinated the writes.
     pub node: NodeId,
+    /// The node's store, which gets a new ID when the disk is replaced.
     pub store: StoreId,
-    /// The boot in which the actor was created. The store increases this number at every start, and syncs it to disk.
+    /// The boot count of the store when the actor was created. The store increments it at every start, and syncs it to disk.
     pub boot: u64,
     /// The number of the actor within that boot.
     pub sequence: u64,
@@ -26,19 +29,19 @@ impl fmt::Debug for Actor {
     }
 }
 
-/// Identifies one write, for ever: no two writes have the same dot.
+/// The unique name of a write: no two writes ever have the same dot.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dot {
+    /// The actor that issued the dot.
     pub actor: Actor,
-    /// The number of the write, from 1.
+    /// The number of the write among those of its actor, starting at 1.
     pub counter: u64,
 }
 
 impl Dot {
-    /// The highest valid counter. No store gets there by counting, but clients send contexts back, and these can
-    /// contain any number. A dot with a higher counter is invalid, whoever sends it. An actor issues no more dots once
-    /// a context claims that it has reached this counter. Counters therefore never overflow, and every stored dot can
-    /// be read again.
+    /// The highest valid counter.
+    ///
+    /// No store gets there by counting, but a context from a client can contain any number. A dot with a higher counter is invalid, whoever sends it, and an actor issues no more dots once a context claims that it has reached this one. So counters never overflow, and every stored dot can be read back.
     pub const COUNTER_MAX: u64 = u64::MAX / 2;
 
     pub(crate) fn next(self) -> Option<Self> {
@@ -50,8 +53,8 @@ impl Dot {
     pub(crate) fn to_bytes(self) -> [u8; 40] {
         let Self { actor: Actor { node, store, boot, sequence }, counter } = self;
         let mut bytes = [0; 40];
-        for (at, word) in [node.0, store.0, boot, sequence, counter].into_iter().enumerate() {
-            bytes[8 * at..8 * at + 8].copy_from_slice(&word.to_le_bytes());
+        for (index, word) in [node.0, store.0, boot, sequence, counter].into_iter().enumerate() {
+            bytes[8 * index..8 * index + 8].copy_from_slice(&word.to_le_bytes());
         }
         bytes
     }

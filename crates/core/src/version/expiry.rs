@@ -1,10 +1,8 @@
-//! Defines the time at which a version expires, and what becomes of it then.
+//! When a version expires, and what happens to it then.
 //!
-//! An expired version becomes a tombstone **with its own dot and past**. So the delete covers what the write had replaced, and
-//! the write itself, and nothing else. A tombstone with a new dot could not be so exact: a past that contains the expired dot
-//! also contains all earlier dots of its actor, which may be siblings that live on.
+//! An expired version becomes a tombstone **with the same dot and causal history**, so it deletes exactly the write itself and what the write had replaced. A tombstone with a new dot could not be so precise: a history that contains the expired dot also contains all earlier dots of its actor, which may be live siblings.
 //!
-//! Each node makes the change itself, by the clocks of the majority. If two copies of a version meet, the tombstone wins.
+//! Each node expires its own copies, by the clocks of the majority. When two copies of a version are merged, the tombstone wins.
 
 #[cfg(test)]
 mod laws;
@@ -14,23 +12,25 @@ use core::hash::{Hash, Hasher};
 use super::{Siblings, Value, Version};
 use crate::time::WallTime;
 
-/// The clock time from which on a version counts as deleted. Later times are greater, and [`Self::NEVER`] is the greatest.
+/// The wall-clock time from which a version counts as deleted. Expiries are ordered by time, with [`Self::NEVER`] last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Expiry(pub WallTime);
 
 impl Expiry {
+    /// No expiry.
     pub const NEVER: Self = Self(WallTime(u64::MAX));
 
-    /// Returns the expiry of a write that arrives at `now`, and has `ttl` seconds to live. With 0, it lives for ever.
+    /// Returns the expiry of a write that arrives at `now`, and has `ttl` seconds to live. A `ttl` of 0 means no expiry.
     pub fn after(now: WallTime, ttl: u32) -> Self {
         if ttl == 0 { Self::NEVER } else { Self(WallTime(now.0.saturating_add(u64::from(ttl) * 1_000_000))) }
     }
 
-    /// Returns `None` for [`Self::NEVER`].
+    /// Returns the time of the expiry, or `None` for [`Self::NEVER`].
     pub fn time(self) -> Option<WallTime> {
         (self != Self::NEVER).then_some(self.0)
     }
 
+    /// Returns whether the expiry has been reached at `now`.
     pub fn is_due(self, now: WallTime) -> bool {
         self.time().is_some_and(|time| time <= now)
     }
@@ -50,19 +50,19 @@ impl Hash for Expiry {
 }
 
 impl Version {
-    /// Checks whether this is the tombstone that an expired value has left. The tombstone of a delete has no expiry.
+    /// Returns whether this is the tombstone of an expired value. The tombstone of a delete has no expiry.
     pub fn has_expired(&self) -> bool {
         self.expiry != Expiry::NEVER && matches!(self.value, Value::Tombstone)
     }
 
-    /// Returns all in which two copies of a version can differ, apart from their pasts.
+    /// Returns everything in which two copies of a version can differ, apart from their causal histories.
     pub(super) fn expiry_state(&self) -> (Expiry, bool) {
         (self.expiry, self.has_expired())
     }
 }
 
 impl Siblings {
-    /// Returns the state at the time `now`: each value whose time is up has become a tombstone.
+    /// Returns the state at the time `now`, with each expired value replaced by its tombstone.
     #[must_use]
     pub fn expired(&self, now: WallTime) -> Self {
         if !self.next_expiry().is_due(now) {
@@ -83,23 +83,22 @@ impl Siblings {
         values.map(|version| self.expiry_of(version)).min().unwrap_or_default()
     }
 
-    /// Concurrent versions of a data type are one value for clients, so they go together, with the last one.
+    /// Returns when `version` expires. Clients see concurrent versions of a data type as one value, so they all expire with the last.
     fn expiry_of(&self, version: &Version) -> Expiry {
         let is_data_type = |version: &&Version| matches!(version.value, Value::DataType(_));
         if version.expiry == Expiry::NEVER || !is_data_type(&version) {
             return version.expiry;
         }
-        self.versions().iter().filter(is_data_type).map(|it| it.expiry).max().unwrap_or_default()
+        self.versions().iter().filter(is_data_type).map(|version| version.expiry).max().unwrap_or_default()
     }
 
-    /// Checks whether a version expires, or has done so.
+    /// Returns whether any version has an expiry, whether or not it has been reached.
     #[inline]
     pub(super) fn has_expiry(&self) -> bool {
         self.versions().iter().any(|version| version.expiry != Expiry::NEVER)
     }
 
-    /// Returns this state with what `other` knows about the expiry of its versions. A copy lacks its expiry if it has passed
-    /// through a release that does not know the field.
+    /// Returns this state, updated with the expiries in `other`. A copy lacks its expiry if it has passed through a release without that field.
     pub(super) fn with_expiries_of(&self, other: &Self) -> Self {
         let is_known = |ours: &Version| {
             other.by_dot(ours.dot).is_none_or(|theirs| {

@@ -1,13 +1,10 @@
-//! Derives further actors from the one that a store has for a key, so that the key needs only a few however long it is used.
+//! Derives additional actors from the one that a store has for a key, so that a key needs only a few, however long it is used.
 //!
-//! A version vector cannot contain a dot without the earlier dots of its actor. So versions that must outlive each other need
-//! different actors. These are the *lanes* of one actor. They share its counter, and are used again as soon as they are free.
+//! A version vector cannot contain a dot without the earlier dots of its actor. So versions that must be replaced independently need different actors. These are the *lanes* of one actor. They share its counter, and are reused as soon as they are free.
 //!
-//! A data type that begins after an expiry must not claim to know the expired content, which another home may have renewed. So its
-//! content has the dots of a new *generation* of the lane, with the counters of the versions. A vector that contains a dot of the lane
-//! thus stands for that counter in all generations, and need not list them.
+//! A data type that restarts after an expiry must not claim to have seen the expired content, because another home may have extended its expiry. So its content gets the dots of a new *generation* of the lane, with the same counters as the versions. A dot of the lane in a vector implies that counter in all generations, so the vector need not list them.
 //!
-//! Every release stores and compares such actors like any other. They differ only in their sequence:
+//! Every release stores and compares such actors like any others. They differ only in their `sequence`:
 //!
 //! | actor | bit 63 | bits 62 to 0 |
 //! |---|---|---|
@@ -23,7 +20,7 @@ const IS_GENERATION: u64 = 1 << 63;
 const GENERATION_SHIFT: u32 = 33;
 const ORIGIN_MASK: u64 = (1 << GENERATION_SHIFT) - 1;
 
-/// The lane of the changes of data types. All lower ones are for plain values and deletes.
+/// The lane for data type operations. All lower ones are for plain values and deletes.
 pub(crate) const CHANGE_LANE: u64 = LANE_MASK;
 
 /// Returns the first lane of the actor. All its lanes share one counter.
@@ -40,7 +37,7 @@ impl Actor {
         self.sequence >> LANE_SHIFT == CHANGE_LANE
     }
 
-    /// Returns the generation of this lane that begins at `counter`.
+    /// Returns the generation of this lane that starts at `counter`.
     pub(crate) fn generation(self, counter: u64) -> Self {
         Self { sequence: IS_GENERATION | counter << GENERATION_SHIFT | self.sequence & ORIGIN_MASK, ..self }
     }
@@ -52,14 +49,14 @@ impl Actor {
             && (self.sequence ^ lane.sequence) & ORIGIN_MASK == 0
     }
 
-    /// The sequence of an attempt entry is a hash.
+    /// Excludes attempt entries, whose sequence is a hash.
     fn is_generation(self) -> bool {
         self.sequence & IS_GENERATION != 0 && self.node != NodeId(0)
     }
 }
 
 impl VersionVector {
-    /// Returns the counter that this vector has for the lane of `generation`, or 0 if that is no generation.
+    /// Returns this vector's counter for the lane of `generation`, or 0 if that actor is not a generation.
     fn counter_of_lane(&self, generation: Actor) -> u64 {
         if !generation.is_generation() {
             return 0;
@@ -68,12 +65,12 @@ impl VersionVector {
         lanes.map(|dot| dot.counter).max().unwrap_or(0)
     }
 
-    /// Checks whether this vector contains `dot`, or the version that has written content under it.
+    /// Returns whether this vector contains `dot`, or the version that wrote content under it.
     pub(crate) fn contains_version_of(&self, dot: Dot) -> bool {
         self.contains(dot) || self.counter_of_lane(dot.actor) >= dot.counter
     }
 
-    /// Leaves out the generations for which their lanes stand.
+    /// Removes the generations that their lanes imply.
     pub(crate) fn without_generations(self) -> Self {
         let is_implied = |dot: &Dot| self.counter_of_lane(dot.actor) >= dot.counter;
         if !self.entries().iter().any(is_implied) {
@@ -82,7 +79,7 @@ impl VersionVector {
         self.entries().iter().copied().filter(|dot| !is_implied(dot)).collect()
     }
 
-    /// Lists those generations of `clock` for which the lanes of this vector stand.
+    /// Adds those generations in `clock` that the lanes of this vector imply.
     pub(crate) fn with_generations_of(&self, clock: &Self) -> Self {
         let mut listed = self.clone();
         for &Dot { actor, .. } in clock.entries() {
@@ -110,7 +107,7 @@ mod tests {
             first_lane(own.in_lane(lane)) == own && own.in_lane(lane) != own.in_lane(lane + 1)
         }
 
-        fn a_lane_stands_for_its_own_generations_up_to_its_counter(sequence: u64, first: u32, counter: u8) -> bool {
+        fn a_lane_implies_its_own_generations_up_to_its_counter(sequence: u64, first: u32, counter: u8) -> bool {
             let lane = actor(sequence).in_lane(CHANGE_LANE);
             let other = actor(sequence ^ 1 << 16).in_lane(CHANGE_LANE);
             let vector: VersionVector = [Dot { actor: lane, counter: 100 }].into_iter().collect();

@@ -1,9 +1,9 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in pruning.
+//! The [planted bugs](crate::flaw) in pruning.
 
 use super::prune::pruned_by_rank;
 use super::{Actor, Siblings, Version, VersionVector};
 
-/// This pruning cannot tell the age of an actor once a later one has begun, and spares no store.
+/// Prunes by counter: all but the newest actor of a store count as equally old, and even the newest can be removed.
 pub(crate) fn pruned_by_counter(
     past: &VersionVector,
     parents: &[Actor],
@@ -13,7 +13,7 @@ pub(crate) fn pruned_by_counter(
 }
 
 impl Siblings {
-    /// Returns the same versions, with pasts of at most `entries_max` entries.
+    /// Returns the same versions, with causal histories of at most `entries_max` entries.
     pub(crate) fn pruned(&self, entries_max: usize) -> Self {
         self.map(|version| Version {
             past: pruned_by_counter(&version.past, &[], entries_max),

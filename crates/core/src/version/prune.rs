@@ -1,11 +1,8 @@
-//! Implements pruning of causal pasts (section 4.4 of the Dynamo paper).
+//! Pruning of causal histories (section 4.4 of the Dynamo paper).
 //!
-//! A past grows by one entry for each actor that coordinates a write to the key. A coordinator therefore cuts the
-//! past down to a limit when it issues a dot, and only then. No other node prunes it, so
-//! replicas cannot disagree about it.
+//! A history grows by one entry for each actor that coordinates a write to the key. So the coordinator truncates it when it issues a dot, and only then. No other node prunes it, so replicas cannot disagree about it.
 //!
-//! Pruning never loses a write. However, if a replica turns up that still stores an old version, this version can
-//! come back beside the new one (a false sibling).
+//! Pruning never loses a write. But if a replica still has an old version, that version can reappear beside the new one as a false sibling.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -16,17 +13,20 @@ use super::lanes::first_lane;
 use super::vector::VersionVector;
 use crate::limits::Limits;
 
-/// A past has room for this many attempt entries, however many actors it has.
+/// A causal history has room for this many attempt entries, however many actors it has.
 pub const RETRIES_MIN: usize = 32;
-/// A past that keeps all its actors has room for as many attempt entries as one with the default limit.
-const PLACES_OF_WHOLE_PAST: usize = 256;
+/// A history whose actors are never pruned has as much room for attempt entries as one with the default limit.
+const UNPRUNED_CAPACITY: usize = 256;
 
-/// Removes the oldest entries of `past` until it has `entries_max`. The paper finds them by a clock. Here, the age of an actor is
-/// the number of later actors of the same store, and all its lanes have that age. Of equally old entries, those with the lowest counters go first.
+/// Removes the oldest entries of `past` until it has `entries_max`.
 ///
-/// Two kinds of entries stay in any case. `parents` are the actors of the versions that are being replaced, which would come back
-/// at once. The newest actor of each store may have versions on their way to this node.
-/// [Attempt entries](super::attempts) stay too, and do not count.
+/// The paper finds them by timestamp. Here, the age of an actor and its lanes is the number of later actors of the same store. Among equally old entries, those with the lowest counters go first.
+///
+/// Some entries always stay:
+///
+/// - `parents`, the actors of the versions being replaced, which would otherwise reappear immediately.
+/// - The newest actor of each store, whose versions may still be in flight to this node.
+/// - [Attempt entries](super::attempts), which do not count towards the limit.
 pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
     let rank = |age, dot: &Dot| (age > 0 && !parents.contains(&dot.actor)).then_some(age);
     let actors = past.actor_entries().iter().copied().collect::<VersionVector>().without_generations();
@@ -34,10 +34,10 @@ pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize
     past.attempt_entries().iter().chain(actors.entries()).copied().collect()
 }
 
-/// Removes the oldest attempt entries of `past`. They get half of the places that actors leave free, because they are longer.
+/// Removes the oldest attempt entries of `past`. They are larger than actor entries, so they get only half of the remaining capacity.
 pub(crate) fn with_newest_retries(past: VersionVector, entries_max: usize, limits: &Limits) -> VersionVector {
-    let places = if entries_max >= u32::MAX as usize { PLACES_OF_WHOLE_PAST } else { entries_max };
-    let free = places.saturating_sub(past.actor_entries().len());
+    let capacity = if entries_max >= u32::MAX as usize { UNPRUNED_CAPACITY } else { entries_max };
+    let free = capacity.saturating_sub(past.actor_entries().len());
     let room = (free / 2).max(RETRIES_MIN).min(limits.retries_max);
     match past.attempt_entries().len().saturating_sub(room) {
         0 => past,
@@ -45,7 +45,7 @@ pub(crate) fn with_newest_retries(past: VersionVector, entries_max: usize, limit
     }
 }
 
-/// Removes the entries with the highest `rank`, which gets the age of an entry. An entry without a rank stays.
+/// Removes the entries with the highest `rank`, which is called with the age of each entry. Entries without a rank stay.
 pub(super) fn pruned_by_rank(
     past: &VersionVector,
     entries_max: usize,
@@ -55,8 +55,7 @@ pub(super) fn pruned_by_rank(
     if entries.len() <= entries_max {
         return past.clone();
     }
-    // Entries are ordered by actor, so those of one store follow each other. Each entry is visited only once,
-    // because a client can send a past with thousands of entries.
+    // Entries are sorted by actor, so those of one store are adjacent. This must not be quadratic, because a client can send a context with thousands of entries.
     let stores = entries.chunk_by(|one, next| is_same_store(one.actor, next.actor));
     let aged = stores.flat_map(|dots| {
         let actors: BTreeSet<Actor> = dots.iter().map(|dot| first_lane(dot.actor)).collect();
@@ -103,7 +102,7 @@ mod tests {
         assert_eq!(pruned(&past, &[], 3).entries(), [dot(1, 3, 1), dot(1, 4, 1), dot(2, 1, 9)]);
     }
 
-    /// Prunes in a simple but slow way: for each entry, it counts the later actors of the same node.
+    /// The reference implementation: for each entry, counts the later actors of the same node.
     fn pruned_slowly(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
         let entries = past.entries();
         let age = |dot: &Dot| {

@@ -17,74 +17,74 @@ use crate::datatype::DataType;
 use crate::id::RequestId;
 use crate::time::WallTime;
 
-/// The maximum number of siblings of one key that a coordinator leaves. Merges can exceed it, because coordinators that
-/// do not know of each other's writes each accept this many.
+/// The maximum number of siblings that a put can leave in one key.
+///
+/// Merges can exceed it, because coordinators that have not seen each other's writes each accept this many.
 pub const SIBLINGS_MAX: usize = 256;
-/// From this length on, the past of a replaced version is not added again to that of its successor. Otherwise pasts
-/// would grow for ever on homes that only merge.
+/// From this length on, the causal history of a replaced version is not added to that of its successor again. Otherwise histories would grow forever on homes that only merge.
 const LONG_PAST_ENTRIES: usize = 64;
 
+/// The content of a [`Version`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Value {
     /// Bytes that only the client API interprets.
     Data(Bytes),
-    /// A delete. It is a version like any other, so that a concurrent write survives the delete.
+    /// A delete. It is a version like any other, so a concurrent write survives it.
     Tombstone,
-    /// A data type, whose concurrent versions merge automatically.
+    /// A data type (CRDT), whose concurrent versions merge automatically.
     DataType(Arc<DataType>),
 }
 
-/// The result of one write. Its dot identifies it. A version never changes, except that its past grows by the versions
-/// that lose against it by their times, and that its value becomes a tombstone when it expires.
+/// The result of one write.
+///
+/// A version is immutable, with two exceptions: its causal history absorbs the versions that lose to it by timestamp, and its value becomes a tombstone when it expires.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
+    /// The unique name of the write.
     pub dot: Dot,
-    /// The versions that the client knew when it wrote. They never include `dot`.
+    /// The causal history: the versions that the client had read, which this one replaces. It never contains `dot`.
     pub past: VersionVector,
+    /// The ID of the client's request, by which retries are recognized.
     pub request: RequestId,
-    /// The clock time of the node that received the client's request, raised to be later than all versions that the
-    /// client had read. People can read this time. It decides under last-write-wins, and in buckets that show one
-    /// value.
+    /// The timestamp: the wall-clock time of the node that received the request, raised to be later than all versions that the client had read. It only picks a winner under last-write-wins, and in buckets that show one value.
     pub written_at: WallTime,
+    /// What the client wrote.
     pub value: Value,
+    /// When the value turns into a tombstone.
     pub expiry: Expiry,
 }
 
-/// Decides what happens to concurrent versions of a key. All replicas of a bucket must use the same policy.
+/// What happens to concurrent versions of a key. All replicas of a bucket must use the same policy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Policy {
-    /// A key keeps every concurrent version. The client that reads them reconciles them.
+    /// Keep every concurrent version, and let the client that reads them reconcile them.
     #[default]
     KeepSiblings,
-    /// A key keeps only the version with the latest time, and if times are equal, the one with the higher dot. **This
-    /// loses acknowledged writes**: of two concurrent versions, one is dropped. It can be the one that was written
-    /// later, by a clock that is behind. A write never loses against a version that its client had read.
+    /// Keep only the version with the latest timestamp. Ties go to the higher dot.
+    ///
+    /// **This loses acknowledged writes**: of two concurrent versions, one is dropped. That can be the one that was written later, if its node's clock was behind. But a write never loses to a version that its client had read.
     LastWriteWins,
-    /// A planted bug ([`Flaw::TieByArrival`](crate::flaw::Flaw)): last-write-wins, but if times are equal, keep the
-    /// version that arrived first.
+    /// A planted bug, only for tests: last-write-wins, but ties go to the version that arrived first.
     LastWriteWinsFirstOfEquals,
-    /// Riak's `allow_mult = false`: keep every concurrent version, but show only the one with the latest time, and if
-    /// times are equal, the one with the higher dot. If that is a tombstone, a store drops the others.
+    /// Riak's `allow_mult = false`: keep every concurrent version, but show only the one with the latest timestamp.
     ///
-    /// A write replaces all versions that its coordinator stores, as if the client had read them. There is one
-    /// exception: a forwarded write replaces only the versions in its context if a stored version is as late as the
-    /// write, or later. The forwarded write may have been delayed, and the client that wrote the stored version may
-    /// have read it.
+    /// Ties go to the higher dot. If the winner is a tombstone, the store drops the others.
     ///
-    /// **This loses acknowledged writes**: of two concurrent versions, one is never shown, and the next write replaces
-    /// both.
+    /// A write replaces all versions that its coordinator has, as if the client had read them. The exception is a forwarded write that finds a version at least as recent. It may have been delayed, and the writer of that version may have read it, so it only replaces the versions in its context.
+    ///
+    /// **This loses acknowledged writes**: of two concurrent versions, one is never shown, and the next write replaces both.
     OneValue,
 }
 
-/// Identifies the exact set of versions in a state: the xxh3-128 hash of their dots, in order. Expiries count too, so that
-/// repairs spread the tombstone of an expired value.
+/// A hash that identifies the exact set of versions in a state.
+///
+/// It is the xxh3-128 hash of their dots, in order. Expiries are included, so that repairs spread the tombstone of an expired value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(pub u128);
 
-/// The state of one key: its concurrent versions, ordered by dot. No version's past contains the dot of another
-/// version. A state is cheap to clone. It is *closed*: if it knows a dot (as a version or in a past), it also knows
-/// every earlier dot of the same actor. Therefore a version vector can represent a past exactly. States stay closed
-/// because nodes only send whole states to each other.
+/// The state of one key: its concurrent versions, sorted by dot. It is cheap to clone.
+///
+/// No version's causal history contains the dot of another. A state is also *closed*: if it covers a dot, as a version or in a history, it covers every earlier dot of the same actor. That is why a version vector can represent a history exactly. States stay closed because nodes only send complete states to each other.
 ///
 /// ```
 /// # use cartwheel_core::id::{NodeId, RequestId, StoreId};
@@ -115,7 +115,7 @@ pub struct Digest(pub u128);
 pub struct Siblings(Arc<[Version]>);
 
 impl Siblings {
-    /// Creates a state from any versions. It sorts them, and drops those that another version supersedes.
+    /// Creates a state from arbitrary versions. Sorts them, and drops those that another version has replaced.
     pub fn from_versions(mut versions: Vec<Version>) -> Self {
         versions.sort_by_key(|version| version.dot);
         versions.dedup_by_key(|version| version.dot);
@@ -125,20 +125,23 @@ impl Siblings {
         Self(Arc::from(versions))
     }
 
+    /// Returns the versions, sorted by dot. They can include tombstones.
     pub fn versions(&self) -> &[Version] {
         &self.0
     }
 
+    /// Returns whether there are no versions, not even tombstones.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Checks whether the key has a value: at least one version that is not a tombstone.
+    /// Returns whether the key has a value: at least one version that is not a tombstone.
     #[inline]
     pub fn is_found(&self) -> bool {
         self.0.iter().any(|version| !matches!(version.value, Value::Tombstone))
     }
 
+    /// Returns the context with which a write replaces all these versions.
     pub fn context(&self) -> Context {
         let mut seen = VersionVector::EMPTY;
         for version in self.versions() {
@@ -148,13 +151,14 @@ impl Siblings {
         let mut seen = seen.without_generations();
         for version in self.versions() {
             if let Value::DataType(value) = &version.value {
-                // Removes need the dots of the content themselves, and so do the deletes of earlier releases.
+                // Removals need the dots of the content itself, and so do deletes on earlier releases.
                 seen.join(value.clock());
             }
         }
         Context(seen.with_latest(self.latest_time().unwrap_or_default()))
     }
 
+    /// Returns the digest of this state, by which replicas compare their copies without sending values.
     pub fn digest(&self) -> Digest {
         if self.has_expiry() {
             let mut bytes = CanonicalBytes::with_capacity(256);
@@ -174,15 +178,16 @@ impl Siblings {
         Digest(xxh3_128(dots.as_flattened()))
     }
 
-    /// Checks whether both have the same versions. This is faster than a comparison of their [digests](Self::digest).
+    /// Returns whether both states have the same versions. This is faster than comparing their [digests](Self::digest).
     pub fn is_same_set(&self, other: &Self) -> bool {
         let [own, theirs] =
             [self, other].map(|state| state.0.iter().map(|version| (version.dot, version.expiry_state())));
         Arc::ptr_eq(&self.0, &other.0) || own.eq(theirs)
     }
 
-    /// Returns the versions that a client gets under `policy`. The client must get the [context](Self::context) of the
-    /// whole state nevertheless, so that its next write also replaces the versions that it did not get.
+    /// Returns the versions that a client sees under `policy`.
+    ///
+    /// The client must still get the [context](Self::context) of the full state, so that its next write also replaces the hidden versions.
     #[must_use]
     pub fn visible(&self, policy: Policy) -> Self {
         match policy {
@@ -192,6 +197,7 @@ impl Siblings {
         }
     }
 
+    /// Returns the total size of the values, in bytes.
     pub fn value_bytes(&self) -> u64 {
         let bytes = |version: &Version| match &version.value {
             Value::Data(data) => data.len() as u64,
@@ -201,9 +207,9 @@ impl Siblings {
         self.versions().iter().map(bytes).sum()
     }
 
-    /// Checks whether the values of several siblings take more than `bytes_max`, and also more than the `before` bytes
-    /// that the key had earlier. A single value is always allowed, whatever its size. Otherwise no write could reduce
-    /// the key to one version again.
+    /// Returns whether there are several values, and their total size exceeds both `bytes_max` and `before`, the earlier size of the key.
+    ///
+    /// A single value is allowed whatever its size, so that a write can always reduce the key to one version.
     pub fn outgrows(&self, before: u64, bytes_max: u64) -> bool {
         self.value_count() > 1 && self.value_bytes() > before.max(bytes_max)
     }
@@ -213,14 +219,14 @@ impl Siblings {
         self.0.iter().filter(|version| !matches!(version.value, Value::Tombstone)).count()
     }
 
-    /// Checks whether there are more than `max` versions, and also more than the `before` versions that the key had
-    /// earlier.
+    /// Returns whether the number of versions exceeds both `max` and `before`, the earlier number.
     pub(crate) fn outnumbers(&self, before: usize, max: usize) -> bool {
         self.versions().len() > before.max(max)
     }
 
-    /// Returns the highest counter of `actor` that this state knows, or 0 if it knows none. This includes the clocks
-    /// of data types, which contain every dot that was merged, even if pasts are pruned.
+    /// Returns the highest counter of `actor` that this state covers, or 0 if there is none.
+    ///
+    /// This includes the clocks of data types, which contain every merged dot even if the causal histories were pruned.
     pub fn counter(&self, actor: Actor) -> u64 {
         let highest = |version: &Version| {
             let own = if version.dot.actor == actor { version.dot.counter } else { 0 };
@@ -233,25 +239,32 @@ impl Siblings {
         self.versions().iter().map(highest).max().unwrap_or(0)
     }
 
+    /// Returns the version that `request` wrote, unless it has been replaced.
     pub fn by_request(&self, request: RequestId) -> Option<&Version> {
         self.versions().iter().find(|version| version.request == request)
     }
 
-    /// Returns this state with one more write. The versions in the past of the write are dropped, and the others become
-    /// its siblings. The dot must be new. The caller issues it (see [`Record`](crate::replica::Record)).
+    /// Returns this state with a new `version`. The versions in its causal history are dropped, and the others become its siblings.
+    ///
+    /// The dot must be new. [`Update::Coordinate`](crate::replica::Update::Coordinate) issues such dots.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the history of `version` contains its own dot.
     #[must_use]
     pub fn with(&self, version: Version, policy: Policy) -> Self {
-        assert!(!version.past.contains(version.dot), "a write is not in its own past: {:?}", version.dot);
+        assert!(!version.past.contains(version.dot), "a write is in its own causal history: {:?}", version.dot);
         self.merge(&Self(Arc::new([version])), policy)
     }
 
-    /// `change` must keep the dot, and must not add to the past.
+    /// Maps each version. `change` must keep the dot, and must not add to the causal history.
     pub(super) fn map(&self, change: impl Fn(&Version) -> Version) -> Self {
         Self(self.versions().iter().map(change).collect())
     }
 
-    /// The result does not depend on clocks, nor on the order in which states arrive: merging is commutative,
-    /// associative and idempotent. So is the choice of the winner under last-write-wins, but that uses clocks and loses writes.
+    /// Merges two states of a key, and keeps the versions that neither has replaced.
+    ///
+    /// Merging is commutative, associative and idempotent, so the result does not depend on the order in which states arrive. That also holds under last-write-wins, but there the result depends on clocks, and writes are lost.
     #[must_use]
     pub fn merge(&self, other: &Self, policy: Policy) -> Self {
         if Arc::ptr_eq(&self.0, &other.0) || other.is_empty() {
@@ -282,18 +295,18 @@ impl Siblings {
     }
 
     fn merge_causally(&self, other: &Self) -> Self {
-        // No version of a state supersedes another one of it. So a version that both states have needs no search.
+        // No version replaces another in the same state, so one that is in both states needs no search.
         let is_kept =
             |ours: &&Version| other.by_dot(ours.dot).is_some() || !is_superseded(ours.dot, &other.0);
         let is_added =
             |theirs: &&Version| self.by_dot(theirs.dot).is_none() && !is_superseded(theirs.dot, &self.0);
         let kept = self.0.iter().filter(is_kept).count();
         let added = other.0.iter().filter(is_added).count();
-        // Usually the result equals one of the two states. Return that one without a copy.
+        // The result usually equals one of the two states, which can be returned without copying.
         if added == 0 && kept == self.0.len() {
             return self.clone();
         }
-        // Two versions can replace each other if one has won by its time against a context that had no time.
+        // Two versions can replace each other if one has won by timestamp against a context without a time.
         if kept + added == 0 {
             return self.merge_last_write_wins(other);
         }
@@ -308,7 +321,7 @@ impl Siblings {
         Self::with_pasts_of_copies(merged, other)
     }
 
-    /// The copy of a version in `other` may have won against versions and attempts that ours has not met.
+    /// Joins each causal history with that of the copy in `other`, which may have won against versions and attempts that ours has not encountered.
     fn with_pasts_of_copies(mut versions: Vec<Version>, other: &Self) -> Self {
         for ours in &mut versions {
             other.by_dot(ours.dot).into_iter().for_each(|theirs| ours.past.join(&theirs.past));
@@ -316,16 +329,15 @@ impl Siblings {
         Self(Arc::from(versions))
     }
 
-    /// Adds the past of each of `versions` that was replaced to the version that has replaced it. A version that has won by its time
-    /// has more in its past than its readers have seen, and that must not return.
+    /// Adds the causal history of each replaced one of `versions` to its successor. A version that has won by timestamp has more in its history than its readers have seen, and those writes must not reappear.
     fn with_pasts_of<'a>(mut self, versions: impl Iterator<Item = &'a Version>) -> Self {
         for replaced in versions.filter(|version| version.past.entries().len() < LONG_PAST_ENTRIES) {
-            let is_heir = |heir: &Version| heir.past.contains(replaced.dot);
-            let Some(at) = self.0.iter().position(is_heir) else { continue };
+            let is_successor = |version: &Version| version.past.contains(replaced.dot);
+            let Some(index) = self.0.iter().position(is_successor) else { continue };
             let has_survivor = self.0.iter().any(|version| replaced.past.contains(version.dot));
-            if !has_survivor && !self.0[at].past.covers(&replaced.past) {
+            if !has_survivor && !self.0[index].past.covers(&replaced.past) {
                 let mut merged = self.0.to_vec();
-                merged[at].past.join(&replaced.past);
+                merged[index].past.join(&replaced.past);
                 self = Self(Arc::from(merged));
             }
         }
@@ -340,8 +352,7 @@ impl Siblings {
         Self::replaced_by_latest(&self.versions().iter().chain(other.versions()))
     }
 
-    /// Returns this state as a store keeps it. If the bucket shows one value, and that is a tombstone, the values behind
-    /// it go. Otherwise they would stay for ever, because no client writes a key again that it has deleted.
+    /// Returns this state as a store keeps it. If the bucket shows one value and that is a tombstone, the hidden values are dropped. Otherwise they would stay forever, because a deleted key may never be written again.
     #[must_use]
     pub(crate) fn without_values_behind_tombstone(self, policy: Policy) -> Self {
         let is_one_of_several = policy == Policy::OneValue && self.0.len() > 1;
@@ -351,13 +362,12 @@ impl Siblings {
         self
     }
 
-    /// Keeps only the latest of `versions`, and adds the others to its past. So they do not return from a node that was
-    /// away, even if the bucket keeps siblings by then.
+    /// Keeps only the latest of `versions`, and adds the others to its causal history. So they do not reappear from a node that was down, even if the bucket keeps siblings by then.
     fn replaced_by_latest<'a>(versions: &(impl Iterator<Item = &'a Version> + Clone)) -> Self {
         let Some(latest) = versions.clone().max_by_key(|version| (version.written_at, version.dot)) else {
             return Self::default();
         };
-        // A long past that the latest version has replaced may have been pruned on purpose.
+        // If the latest version has replaced one with a long history, it may have pruned that history on purpose.
         let is_pruned = |version: &&Version| {
             version.past.entries().len() >= LONG_PAST_ENTRIES && latest.past.contains(version.dot)
         };
@@ -365,7 +375,7 @@ impl Siblings {
             .clone()
             .filter(|version| !is_pruned(version))
             .flat_map(|version| version.past.entries().iter().chain([&version.dot]));
-        // A past can only contain the earlier dots of its own actor.
+        // Of its own actor, a history can only contain earlier dots.
         let before_latest = |dot: &Dot| {
             if dot.actor == latest.dot.actor {
                 Dot { counter: dot.counter.min(latest.dot.counter - 1), ..*dot }

@@ -1,5 +1,4 @@
-//! Writes the versions of an export again after their key was deleted. Under their own dots, they would lose against the
-//! tombstone.
+//! Restores exported versions after their key was deleted. Under their original dots, they would lose to the tombstone.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -11,9 +10,9 @@ use crate::id::StoreId;
 use crate::time::WallTime;
 
 impl Siblings {
-    /// Returns the values of this state as new versions, which replace this state and outlive everything in `deleted`.
+    /// Returns the values of this state as new versions, which replace this state and survive everything in `deleted`.
     ///
-    /// The new dots are a hash of both. So they name these versions only, and a repetition gives no further siblings.
+    /// The new dots are derived from a hash of both, so they are unique to these versions, and a retry creates no additional siblings.
     #[must_use]
     pub fn undeleted(&self, deleted: &Context) -> Self {
         let mut past = self.context().0;
@@ -28,14 +27,14 @@ impl Siblings {
             let boot = (hash >> 64) as u64;
             let dot = Dot { actor: Actor { store, boot, sequence, ..old.dot.actor }, counter: 1 };
             let (value, past) = match &old.value {
-                // The past of a plain value would remove the elements of a data type beside it.
+                // The causal history of a plain value would remove the elements of a sibling data type.
                 Value::Data(_) if has_data_type => (old.value.clone(), VersionVector::EMPTY),
                 Value::Data(_) => (old.value.clone(), past.clone()),
                 Value::DataType(value) if !kinds.contains(&value.kind()) => {
                     kinds.push(value.kind());
                     let Some(mut merged) = MergedValue::of(self, value.kind()).value else { continue };
                     Arc::make_mut(&mut merged).rewrite(dot);
-                    // The tombstone stays, as it does beside a change.
+                    // The tombstone stays as a sibling, as it does after a data type operation.
                     (Value::DataType(merged), self.context().0.with_latest(WallTime::default()))
                 }
                 Value::DataType(_) | Value::Tombstone => continue,

@@ -1,4 +1,4 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in forwards.
+//! The [planted bugs](crate::flaw) in forwarding.
 
 use alloc::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(super) fn skips_handshake(cx: &Cx) -> bool {
         .any(|flaw| cx.has(flaw))
 }
 
-/// Turns an offer into a request, which its receiver executes at once.
+/// Turns an offer into a request, which its receiver applies immediately.
 pub(super) fn without_handshake(offer: ForwardMessage) -> ForwardMessage {
     let ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry } = offer else {
         return offer;

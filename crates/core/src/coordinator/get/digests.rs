@@ -16,7 +16,7 @@ use crate::read_policy::ReadOutcome;
 use crate::time::Instant;
 use crate::version::{Digest, Siblings};
 
-/// The least time that a node has to send its state before another node with the same digest is asked.
+/// The minimum time that a node has to send its state before another node with the same digest is asked.
 const STATE_WAIT_MIN: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
@@ -188,25 +188,24 @@ mod tests {
         is_slow: bool,
     }
 
-    /// Plays a get. The first home is asked for its state, and all others send digests. A slow home never sends its state.
-    /// The function returns the digests of all states that were sent, in order.
+    /// Simulates a get, and returns the digests of all states that were sent, in order. The first home is asked for its state, and all others send digests. A slow home never sends its state.
     fn states_sent(homes: &[(u8, bool)]) -> Vec<Digest> {
         let mut sent: Vec<Digest> = Vec::new();
         let mut homes: Vec<Home> = homes
             .iter()
             .enumerate()
-            .map(|(at, &(state, is_slow))| {
+            .map(|(index, &(state, is_slow))| {
                 let digest = Digest(u128::from(state % 3));
                 let expected =
-                    if at == 0 { ExpectedReply::State(None) } else { ExpectedReply::Nothing(digest) };
+                    if index == 0 { ExpectedReply::State(None) } else { ExpectedReply::Nothing(digest) };
                 Home { digest, expected, is_slow }
             })
             .collect();
         loop {
             let expected: Vec<ExpectedReply> = homes.iter().map(|home| home.expected).collect();
-            for at in states_to_request(&expected) {
-                assert!(matches!(homes[at].expected, ExpectedReply::Nothing(_)), "each node is asked once");
-                homes[at].expected = ExpectedReply::State(Some(homes[at].digest));
+            for index in states_to_request(&expected) {
+                assert!(matches!(homes[index].expected, ExpectedReply::Nothing(_)), "each node is asked once");
+                homes[index].expected = ExpectedReply::State(Some(homes[index].digest));
             }
             let Some(asked) = homes.iter_mut().find(|home| matches!(home.expected, ExpectedReply::State(_)))
             else {

@@ -28,7 +28,7 @@ impl Gets {
         self.running.values().any(|get| get.key == *key)
     }
 
-    /// Returns the oldest version of the ring that a get without a response uses.
+    /// Returns the oldest version of the ring that an unanswered get uses.
     pub fn oldest_ring(&self) -> Option<RingVersion> {
         self.running.values().filter(|get| get.caller.is_some()).map(|get| get.ring).min()
     }

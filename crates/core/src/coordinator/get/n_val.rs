@@ -87,7 +87,7 @@ impl Get {
             let replies = reads().filter(|read| read.state().is_some()).count();
             replies < usize::from(count.div_ceil(2)) && reads().any(|read| read.may_reply(cx))
         };
-        // The quorum covers the current `n_val`, unless replies of the other homes may have met it.
+        // The quorum covers the current `n_val`, unless replies from the other homes helped to meet it.
         let n = self.tally.needs().n;
         let is_uncovered = |count: &u8| *count != n || usize::from(n) < self.other_homes.of_partition.len();
         counts.filter(is_uncovered).any(lacks_replies)

@@ -1,4 +1,4 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in gets.
+//! The [planted bugs](crate::flaw) in gets.
 
 use super::{Get, ReplicaRead};
 use crate::cx::Cx;

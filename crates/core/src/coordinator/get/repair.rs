@@ -47,7 +47,7 @@ impl Get {
     }
 
     fn repair(&self, cx: &mut Cx, node: NodeId) {
-        // This node may have handed the key over since the get started, and would then keep the new copy forever.
+        // This node may have handed the key off since the get started, and would then keep the new copy forever.
         if node == cx.me() && !cx.is_home(&self.key) {
             return;
         }

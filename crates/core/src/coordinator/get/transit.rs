@@ -23,7 +23,7 @@ impl Gets {
         let Some(mut at) = cx.grant_time_for_transit(caller, get.timing.started_at) else { return };
         if let Some(GetCaller::Condition(waiting)) = &mut get.caller {
             waiting.put.expires_at = waiting.put.expires_at.max(at);
-            // The put needs some of the time.
+            // Leave half of the time for the put.
             at = cx.time() + at.since(cx.time()) / 2;
         }
         get.timing.expires_at = get.timing.expires_at.max(at);

@@ -5,11 +5,11 @@ use alloc::vec::Vec;
 
 use crate::listing::{ENTRIES_PER_PAGE_MAX, Entry, PAGE_BYTES_MAX};
 
-/// The entries of one stream that were not merged yet.
+/// The entries of one stream that have not been merged yet.
 #[derive(Debug, Default)]
 pub(super) struct Source {
     pub entries: VecDeque<Entry>,
-    /// This is true if the stream may return more entries.
+    /// Whether the stream may return more entries.
     pub is_open: bool,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct PartBuilder {
 }
 
 impl PartBuilder {
-    /// Returns whether the part has reached a limit of a page, or the `most` entries that the caller still wants.
+    /// Returns whether the part has reached the size of a page, or the `most` entries that the caller still wants.
     pub fn is_full(&self, most: usize) -> bool {
         self.entries.len() >= most.min(ENTRIES_PER_PAGE_MAX) || self.bytes >= PAGE_BYTES_MAX
     }
@@ -73,11 +73,10 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            /// The result contains every entry once, in order. It does not depend on the division into pages, or on the
-            /// order in which the pages arrive.
+            /// The result depends neither on the page boundaries nor on the order in which the pages arrive.
             fn the_merged_list_is_sorted_and_has_no_duplicates(answers: Vec<Vec<u16>>, sizes: Vec<u8>, most: u8) -> bool {
                 let sets: Vec<BTreeSet<Entry>> =
-                    answers.iter().map(|of| of.iter().copied().map(entry).collect()).collect();
+                    answers.iter().map(|answer| answer.iter().copied().map(entry).collect()).collect();
                 let all: BTreeSet<Entry> = sets.iter().flatten().cloned().collect();
                 let mut turns = sizes.iter().cycle();
                 let mut size = || usize::from(turns.next().copied().unwrap_or(1) % 5);

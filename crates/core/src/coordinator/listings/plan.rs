@@ -1,8 +1,6 @@
 //! Chooses the nodes that a listing reads from, and the partitions for each node.
 //!
-//! To find the smallest number of nodes is a set cover problem, which is hard. The greedy solution needs only a small
-//! factor more. On a ring where each node holds N consecutive partitions, it chooses about one Nth of the nodes, like
-//! the coverage plans of Riak.
+//! Finding the fewest nodes is the set cover problem, which is NP-hard, but a greedy choice is within a small factor of the optimum. On a ring where each node holds N consecutive partitions, it picks about one Nth of the nodes, like Riak's coverage plans.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -20,38 +18,38 @@ pub(super) struct Assignment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct UncoveredPartition(pub Partition);
 
-/// Assigns each partition of `wanted` to one of its `homes`. The node that holds most of the remaining partitions comes
-/// first. If several hold equally many, `me` comes first, because it needs no message. The nodes after `me` follow in
-/// the order of their ids, so that the listings of different coordinators use different nodes.
+/// Assigns each partition of `wanted` to one of its `homes`, starting with the node that holds most of the remaining partitions.
+///
+/// Ties go to `me`, which needs no messages, and then to the nodes that follow `me` in ID order, so that different coordinators use different nodes.
 pub(super) fn plan<Homes: IntoIterator<Item = NodeId>>(
     wanted: &[Partition],
     me: NodeId,
     homes: impl Fn(Partition) -> Homes,
 ) -> Result<Vec<Assignment>, UncoveredPartition> {
     let mut held: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
-    for (at, partition) in wanted.iter().enumerate() {
+    for (index, partition) in wanted.iter().enumerate() {
         let mut homes = homes(*partition).into_iter().peekable();
         if homes.peek().is_none() {
             return Err(UncoveredPartition(*partition));
         }
         for home in homes {
-            held.entry(home).or_default().push(at);
+            held.entry(home).or_default().push(index);
         }
     }
-    let mut left: BTreeMap<NodeId, usize> = held.iter().map(|(node, at)| (*node, at.len())).collect();
+    let mut left: BTreeMap<NodeId, usize> = held.iter().map(|(node, index)| (*node, index.len())).collect();
     let mut is_covered = alloc::vec![false; wanted.len()];
     let mut plan = Vec::new();
     while let Some(node) = next(&left, me) {
         let here = held.remove(&node).unwrap_or_default();
-        let new: Vec<usize> = here.into_iter().filter(|at| !is_covered[*at]).collect();
-        for at in &new {
-            is_covered[*at] = true;
-            for home in homes(wanted[*at]) {
+        let new: Vec<usize> = here.into_iter().filter(|index| !is_covered[*index]).collect();
+        for index in &new {
+            is_covered[*index] = true;
+            for home in homes(wanted[*index]) {
                 left.entry(home).and_modify(|count| *count -= 1);
             }
         }
         left.remove(&node);
-        plan.push(Assignment { node, partitions: new.into_iter().map(|at| wanted[at]).collect() });
+        plan.push(Assignment { node, partitions: new.into_iter().map(|index| wanted[index]).collect() });
     }
     Ok(plan)
 }
@@ -120,10 +118,10 @@ mod tests {
             /// Each node gets at least one partition that no earlier node holds. So there are never more nodes than
             /// partitions.
             fn every_node_gets_at_least_one_partition(wanted: Vec<u32>, holds: Vec<(u64, u32)>) -> bool {
-                let wanted: BTreeSet<Partition> = wanted.into_iter().map(|at| Partition(at % 32)).collect();
+                let wanted: BTreeSet<Partition> = wanted.into_iter().map(|index| Partition(index % 32)).collect();
                 let wanted: Vec<Partition> = wanted.into_iter().collect();
                 let homes = |partition: Partition| {
-                    let of = holds.iter().filter(|(_, at)| at % 32 == partition.0);
+                    let of = holds.iter().filter(|(_, index)| index % 32 == partition.0);
                     let of: BTreeSet<NodeId> = of.map(|(node, _)| NodeId(node % 9)).collect();
                     of
                 };

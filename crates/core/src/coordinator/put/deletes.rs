@@ -10,10 +10,10 @@ use crate::replica::{Write, WriteContent};
 use crate::time::Instant;
 use crate::version::{Policy, Value};
 
-/// A write that can remove counts or elements of a grow-only type. A change at a node that missed it would bring them back.
+/// A write that can remove counts, or elements of a grow-only type. An operation on a node that missed it would bring them back.
 #[derive(Debug, Default)]
 pub(super) struct Delete {
-    /// When the leases end that homes without the delete had when W was met.
+    /// The expiry of the last lease that a home without the delete held when W was met.
     leases_end_at: Option<Instant>,
 }
 

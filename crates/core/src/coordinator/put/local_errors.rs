@@ -39,9 +39,9 @@ impl Puts {
         returned
     }
 
-    /// Handles a change that the local copy of a data type has rejected, such as the removal of a missing element.
+    /// Handles an operation that the local copy of a data type has rejected, such as the removal of a missing element.
     ///
-    /// If another home may have what the change needs, returns the requests, which must be started again after a get.
+    /// If another home may have what the operation needs, returns the requests, which must be started again after a get.
     pub fn on_refused(&mut self, cx: &mut Cx, op: OpId, refusal: Refusal) -> Vec<(Caller, PutRequest)> {
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
         let is_final =

@@ -1,4 +1,4 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in puts.
+//! The [planted bugs](crate::flaw) in puts.
 
 use super::running::{NewState, Put};
 use super::{PutRequest, Puts};
@@ -28,7 +28,7 @@ impl Put {
         }
     }
 
-    /// Asks `node` to execute the client's write again.
+    /// Asks `node` to coordinate the client's write again.
     pub(super) fn forward_write(&self, cx: &mut Cx, op: OpId, node: NodeId) {
         let Some(NewState { siblings, .. }) = &self.new_state else { return };
         let PutRequest { key, write, expires_at, .. } = &self.request;

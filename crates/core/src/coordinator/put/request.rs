@@ -1,4 +1,4 @@
-//! Defines a put as its client has asked for it, and the update that it becomes.
+//! A client's put, and the storage update that it turns into.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -15,22 +15,22 @@ use crate::replica::{Write, WriteContent};
 use crate::time::Instant;
 use crate::version::{Dot, Policy};
 
-/// A put whose options were checked.
+/// A put whose options have been validated.
 #[derive(Clone, Debug)]
 pub(crate) struct PutRequest {
     pub key: Key,
     pub write: Arc<Write>,
     pub needs: Needs,
-    /// The cluster's N from which `needs` follows. Only the node that has the client's request knows it.
+    /// The cluster's N when `needs` was computed. `None` except on the node that received the client's request.
     pub cluster_n: Option<u8>,
     pub expires_at: Instant,
-    /// This is true if another node may have executed the put, for example one of an earlier release that has not answered an offer.
+    /// Whether another node may have applied the put, such as one on an earlier release that did not answer an offer.
     pub may_be_applied: bool,
-    /// Whether the node has read the key from the other homes for this change, or has begun to.
+    /// Whether this node has read the key from the other homes for this data type operation, or has started to.
     pub has_read: bool,
-    /// Whether the node has let the values of the key expire to make room for this put.
+    /// Whether this node has already removed the key's expired values to make room for this put.
     pub has_expired_values: bool,
-    /// This is true if this node coordinates the put only when no other node does. It then waits for its store.
+    /// Whether this node coordinates the put only if no other node accepts it. It then waits for its store, however slow.
     pub is_last_resort: bool,
 }
 
@@ -54,9 +54,9 @@ impl PutRequest {
         ClientError::Timeout { needed: self.needs.total, got: 0 }
     }
 
-    /// Returns `answer`, unless gets have come to rely on a higher N than the put's quorum was computed for, and it has too few copies.
+    /// Returns `answer`, or a timeout if N has been raised since the quorum was computed, and the write has too few copies for the new N.
     ///
-    /// The cluster waits for such puts before it raises N, but not for those of a node that later starts from an old copy.
+    /// The cluster waits for running puts before it raises N, but not for those of a node that later starts on a stale disk.
     pub fn acknowledgement(&self, cx: &Cx, answer: Answer) -> Result<Answer, ClientError> {
         let n = cx.props_of_get(&self.key).n;
         let raise = self.cluster_n.map_or(0, |old| n.saturating_sub(old));
@@ -65,7 +65,7 @@ impl PutRequest {
         if raise > 0 && got < needed { Err(ClientError::Timeout { needed, got }) } else { Ok(answer) }
     }
 
-    /// Returns `error`, unless it would wrongly tell the client that nothing was done. The client would not check the key then.
+    /// Returns `error`, or a timeout if `error` would wrongly tell the client that the write was not applied.
     pub fn unless_in_doubt(&self, error: ClientError) -> ClientError {
         let is_open = matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
         if self.may_be_applied && !is_open { self.timeout() } else { error }
@@ -93,12 +93,11 @@ impl PutRequest {
             })
     }
 
-    /// Returns the update that issues the dot, within the limits for the size of a key. `made` is the dot of an earlier
-    /// attempt, and `hint_home` the home for which this node stores a hint.
+    /// Returns the update that issues the dot, subject to the size limits of a key. `earlier_dot` is the dot of an earlier attempt, and `hint_home` the home for which this node stores a hint.
     pub(super) fn update(
         &self,
         cx: &mut Cx,
-        made: Option<Dot>,
+        earlier_dot: Option<Dot>,
         hint_home: Option<NodeId>,
         policy: Policy,
     ) -> Update {
@@ -110,7 +109,7 @@ impl PutRequest {
         };
         let coordinate = Update::Coordinate {
             write,
-            made,
+            made: earlier_dot,
             mint: cx.mint_actor(),
             continuous_since: cx.continuous_since(),
             past_entries_max: past_entries_max(cx, &self.key, &self.write.value),
@@ -138,14 +137,11 @@ impl PutRequest {
     }
 }
 
-/// Returns the maximum number of entries in the past of a write. If the bucket type has a data type, a plain write or a
-/// delete keeps its whole past, even if there is no value left to replace. Otherwise, a second delete could forget
-/// versions that the first one has replaced, and an old copy could bring them back. A tombstone does not show what kind
-/// of value it has replaced, so the bucket type decides.
+/// Returns the length to which the causal history of a write is pruned.
 ///
-/// A change of a data type also keeps its whole past. Otherwise, an old copy could bring back the elements of a deleted
-/// HyperLogLog or gset, because these have no dots. The clock in the value has the same entries, and is never pruned
-/// either.
+/// Data types are exempt. If a second delete forgot versions that the first one replaced, a stale replica could bring them back. A tombstone does not show what kind of value it replaced, so the bucket type decides, even for plain writes and deletes.
+///
+/// Operations keep their full history too. Otherwise a stale replica could bring back the elements of a deleted HyperLogLog or gset, which have no dots. The clock inside the value has the same entries, and is never pruned either.
 fn past_entries_max(cx: &Cx, key: &Key, value: &WriteContent) -> u32 {
     let of_type = cx.env.cluster.props_of_type(key.bucket_type());
     let is_of_data_type = of_type.is_some_and(|props| props.datatype.is_some());

@@ -1,4 +1,4 @@
-//! Replicates a write that already has its dot to a new choice of nodes.
+//! Replicates a write that already has its dot to a new set of nodes.
 
 use alloc::vec;
 use alloc::vec::Vec;

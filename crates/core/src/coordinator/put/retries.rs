@@ -14,7 +14,7 @@ use crate::key::Key;
 use crate::message::ForwardMessage;
 use crate::version::{Dot, Siblings};
 
-/// The most callers that can wait for one put, so that a retrying client cannot exhaust the memory.
+/// The maximum number of callers that wait for one put, so that a retrying client cannot exhaust the memory.
 pub(super) const CALLERS_MAX: usize = 64;
 
 /// Whether a request is a retry.
@@ -71,7 +71,7 @@ impl Puts {
         self.memory.status(put.write.identity(), &put.key).is_some()
     }
 
-    /// Returns what this node remembers about a forwarded put whose sender no longer waits for it here.
+    /// Returns what this node remembers about a forwarded put that it has already answered.
     pub fn recall(&self, op: OpId, identity: RequestId, key: &Key, needs: Needs) -> ForwardMessage {
         let dot = match self.memory.status(identity, key) {
             Some(RequestStatus::Done { answer: Some(answer), .. }) if answer.1.implies(needs) => {

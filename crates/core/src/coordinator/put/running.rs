@@ -26,7 +26,7 @@ pub(super) struct Put {
     pub policy: Policy,
     /// The version of the ring that determined the homes.
     pub ring: RingVersion,
-    /// Those who still wait for a response: the client, and its retries.
+    /// The callers that still wait for a response: the client, and its retries.
     pub callers: Vec<WaitingCaller>,
     /// `None` until the local store has applied the write.
     pub new_state: Option<NewState>,
@@ -86,8 +86,7 @@ impl Put {
         let now = cx.time();
         let mut placement = cx.placement(&request.key, needs.n);
         let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
-        // After a cancelled raise of N, a put can need more copies than its key has homes. The next nodes of the list then
-        // complete a second set, and hand their copies over later. They are fallbacks, so the put must not need them as homes.
+        // After a cancelled raise of N, a put can need more copies than its key has homes. The next nodes in the list then complete a second set, and hand their copies off later. They are fallbacks, so this only works if the put does not need them as homes.
         if needs.total > cx.n() && needs.homes_min() <= cx.n() && placement.joint.is_none() {
             placement.joint = Some(placement.list.with_homes(needs.n));
             n_of_sets = [cx.n(), needs.n];

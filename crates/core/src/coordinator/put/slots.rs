@@ -1,5 +1,6 @@
-//! Tracks the slots of a put, one for each home. A slot records which node must store the write for the home, and
-//! whether it has done so.
+//! The slots of a put, one for each home.
+//!
+//! A slot records which node must store the write for its home: the home itself, a fallback, or the coordinator. It gives at most one *vote* towards W, and it is *settled* once the put has nothing left to do for that home.
 
 mod hint_limits;
 mod planted_bugs;
@@ -15,18 +16,17 @@ use crate::ring::Placement;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Slots {
     slots: Vec<Slot>,
-    /// The fallbacks that were not asked yet, in the order of the preference list.
+    /// The fallbacks that have not been asked yet, in the order of the preference list.
     fallbacks: Vec<NodeId>,
-    /// All nodes that were asked to store the write, each with the home of its slot. A node can reply when another one
-    /// has replaced it. Replies of nodes that were not asked do not count.
+    /// Every node that was asked to store the write, with the home of its slot. A node's reply counts even after it has been replaced.
     nodes_asked: Vec<(NodeId, NodeId)>,
-    /// The nodes that have refused the write.
+    /// The nodes that have rejected the write.
     refusals: Vec<NodeId>,
-    /// The fallbacks that have refused the write with a hint, and might accept it without.
+    /// The fallbacks that rejected the write with a hint, and might accept it without one.
     hint_refusals: Vec<NodeId>,
-    /// The same fallbacks, even after they were asked again. A further refusal may be a late one of the write with the hint.
+    /// Like `hint_refusals`, but a fallback stays here after it is asked again. Another rejection from it may be a late reply to the write with the hint.
     full_fallbacks: Vec<NodeId>,
-    /// The fallbacks that have stored the write, with or without a vote.
+    /// The fallbacks that have stored the write, whether or not they count towards W.
     holding_fallbacks: Vec<NodeId>,
 }
 
@@ -36,20 +36,21 @@ struct Slot {
     sets: HomeSet,
     /// The node that must store the write: the home itself, or another node, which then also stores a hint.
     node: NodeId,
-    /// This is true if `node` is a fallback that stores the write without a hint.
+    /// Whether `node` is a fallback that stores the write without a hint.
     omits_hint: bool,
-    /// This is true if no fallback was left, and the coordinator has durably stored a hint.
+    /// Whether no fallback was left, and the coordinator has durably stored a hint.
     has_local_hint: bool,
     is_settled: bool,
+    /// The node whose copy counts towards W.
     voter: Option<NodeId>,
-    /// This is true if the slot can get no further vote, because a node has stored the write, or `node` has refused it.
+    /// Whether no more replies are expected, because a node has stored the write, or `node` has rejected it.
     has_replied: bool,
 }
 
 impl Slots {
-    /// Creates a slot for each home of both sets. If `sloppy` is on, fallbacks replace suspected homes. If the
-    /// coordinator `me` is not a home itself, this also returns the home for which `me` must store a hint with its own
-    /// copy.
+    /// Creates a slot for each home, old or new. If `sloppy` is set, fallbacks replace suspected homes.
+    ///
+    /// If the coordinator `me` is not a home, also returns the home for which it must store a hint with its own copy.
     pub fn choose(
         me: NodeId,
         placement: &Placement,
@@ -66,12 +67,12 @@ impl Slots {
         let mut hint_home = (!homes.contains(&me)).then(|| homes[0]);
         let mut coordinator_has_slot = hint_home.is_none() || !sloppy;
         for home in homes {
-            let is_away = home != me && suspected(home);
-            let node = if is_away && !coordinator_has_slot {
+            let is_suspected = home != me && suspected(home);
+            let node = if is_suspected && !coordinator_has_slot {
                 coordinator_has_slot = true;
                 hint_home = Some(home);
                 me
-            } else if is_away {
+            } else if is_suspected {
                 chosen.take_fallback(&suspected).unwrap_or(home)
             } else {
                 home
@@ -87,8 +88,8 @@ impl Slots {
     }
 
     fn take_fallback(&mut self, suspected: impl Fn(NodeId) -> bool) -> Option<NodeId> {
-        let at = self.fallbacks.iter().position(|&node| !suspected(node))?;
-        Some(self.fallbacks.remove(at))
+        let index = self.fallbacks.iter().position(|&node| !suspected(node))?;
+        Some(self.fallbacks.remove(index))
     }
 
     /// Returns the other nodes that must store the write, each with the home for which it must also store a hint.
@@ -101,8 +102,7 @@ impl Slots {
         self.slots.iter().filter(|slot| slot.voter != Some(slot.home)).map(|slot| slot.home)
     }
 
-    /// Returns `Some` if `node` still has to store the write. It contains the home for which `node` must store a hint,
-    /// if any.
+    /// Returns `Some` if `node` still has to store the write. The inner value is the home for which it must store a hint, if any.
     pub fn pending_write(&self, node: NodeId) -> Option<Option<NodeId>> {
         let slot = self.slots.iter().find(|slot| slot.node == node && !slot.is_settled)?;
         Some((slot.node != slot.home && !slot.omits_hint).then_some(slot.home))
@@ -119,7 +119,7 @@ impl Slots {
         self.slots.iter_mut().find(|slot| slot.home == home_of_slot)
     }
 
-    /// Records that `node` durably holds the write, and a hint if it is not a home. This settles its slot.
+    /// Records that `node` has durably stored the write, with a hint if it is not a home. This settles its slot.
     pub fn record_stored(&mut self, node: NodeId) {
         if !self.is_home(node) && !self.holding_fallbacks.contains(&node) {
             self.holding_fallbacks.push(node);
@@ -130,18 +130,16 @@ impl Slots {
         }
     }
 
-    /// Counts the copy on `node` as a vote. The function returns the node whose vote it replaces, if any, and the sets
-    /// of homes in which it counts. It returns `None` if the copy does not count. Each slot has only one vote. A
-    /// fallback hands its copy over to the home and then deletes it, so the two count as one copy.
+    /// Counts the copy on `node` as the vote of its slot. Returns the node whose vote it replaces, if any, and the sets of homes in which it counts, or `None` if it does not count.
+    ///
+    /// A fallback deletes its copy after handing it off, so a home and its fallback count as one copy.
     pub fn assign_vote(&mut self, node: NodeId) -> Option<(Option<NodeId>, HomeSet)> {
         let slot = self.slot_of(node)?;
         let counts = slot.voter.is_none() || (slot.home == node && slot.voter != Some(node));
         counts.then(|| (slot.voter.replace(node), slot.sets))
     }
 
-    /// Counts the copy on the coordinator `me` as the vote of a slot without one, if `me` has durably stored a hint for
-    /// the home of that slot. It returns the sets of homes in which the vote counts. It returns `None` if there is no
-    /// such slot, or if `me` is a home or has a vote already.
+    /// Counts the coordinator's copy as the vote of a slot that has none, and for whose home `me` has durably stored a hint. Returns the sets of homes in which the vote counts, or `None` if there is no such slot, or `me` is a home or has already voted.
     pub fn assign_coordinator_vote(&mut self, me: NodeId) -> Option<HomeSet> {
         if !self.has_spare_copy(me) {
             return None;
@@ -151,16 +149,14 @@ impl Slots {
         Some(slot.sets)
     }
 
-    /// Returns whether `me` holds a copy that has no vote yet, and could get one with a hint.
+    /// Returns whether the copy on `me` has no vote yet, and could get one with a hint.
     pub fn has_spare_copy(&self, me: NodeId) -> bool {
         !self.slots.iter().any(|slot| slot.home == me || slot.voter == Some(me))
     }
 
-    /// Returns the number of votes that the homes of the other set, or their fallbacks, add to `set`. Each of them replaces a
-    /// home that has not stored the write, if no further fallback could do so.
+    /// Returns how many votes the homes of the other set, or their fallbacks, add to `set`. Each stands in for a home that has not stored the write, and for which no fallback is left.
     ///
-    /// These are durable copies on further nodes, and no node deletes such a copy before all homes have it: a home of only
-    /// one set either remains a home after the ring change, or hands its record over.
+    /// This is safe because they are durable copies on distinct nodes, and are not deleted before all homes have the write: a home of only one set either is still a home after the ring change, or hands its record off.
     pub fn votes_from_other_set(&self, set: HomeSet) -> u8 {
         let other_set = if set == HomeSet::First { HomeSet::Second } else { HomeSet::First };
         let mut missing = 0;
@@ -211,8 +207,7 @@ impl Slots {
         self.slots.iter().filter(|slot| !slot.is_settled && slot.node != me).map(|slot| slot.node).collect()
     }
 
-    /// Assigns the slot of `home` to the next fallback, and returns that fallback. If none is left, the function
-    /// assigns the slot to `me` and returns `None`.
+    /// Assigns the slot of `home` to the next fallback, and returns that fallback. If none is left, assigns the slot to `me` and returns `None`.
     pub fn next_fallback(
         &mut self,
         me: NodeId,
@@ -229,12 +224,12 @@ impl Slots {
         fallback
     }
 
-    /// Returns whether every home holds the write or has a durable hint.
+    /// Returns whether every home has the write or a durable hint, or has been given up on.
     pub fn are_settled(&self) -> bool {
         self.slots.iter().all(|slot| slot.is_settled)
     }
 
-    /// Returns true if each slot has a reply, from its home or from the last fallback that was asked for it.
+    /// Returns whether each slot has a reply, from its home or from the last fallback that was asked for it.
     pub fn have_all_replied(&self) -> bool {
         self.slots.iter().all(|slot| slot.has_replied)
     }
@@ -268,9 +263,9 @@ mod tests {
     use super::*;
     use crate::ring::{Ring, RingEpoch, Token};
 
-    /// Returns the placement of a key whose preference list contains the nodes in the order of their ids.
+    /// Returns the placement of a key whose preference list has the nodes in ID order.
     fn list(nodes: u64, n: u8) -> Placement {
-        let owners = (0..64).map(|at| NodeId(at % nodes + 1)).collect();
+        let owners = (0..64).map(|index| NodeId(index % nodes + 1)).collect();
         Ring::from_parts(RingEpoch(1), owners, None).unwrap().placement(Token(0), n)
     }
 
@@ -384,7 +379,7 @@ mod tests {
         assert_eq!(slots.assign_vote(NodeId(5)), None);
     }
 
-    /// Three members get a fourth one, and n2 and n3 are down.
+    /// A fourth member joins three others, while n2 and n3 are down.
     #[test]
     fn a_new_home_replaces_an_old_one_if_no_fallback_is_left() {
         let owners = |nodes: [u64; 4]| nodes.into_iter().cycle().take(8).map(NodeId).collect();

@@ -1,4 +1,4 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in quorums.
+//! The [planted bugs](crate::flaw) in quorums.
 
 use super::Tally;
 use crate::id::NodeId;

@@ -1,4 +1,4 @@
-//! Keeps the list of the nodes with which a node gossips, so that a round takes the same time in a cluster of any size.
+//! The cached list of gossip peers, which keeps the cost of a round independent of the size of the cluster.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,28 +9,28 @@ use crate::membership::members::{Members, Roster};
 
 #[derive(Debug, Default)]
 pub(super) struct Peers {
-    /// The list was made from this roster.
+    /// The roster from which the list was built.
     roster: Option<Arc<Roster>>,
     nodes: Vec<NodeId>,
 }
 
 impl Peers {
-    /// Returns the other nodes that have not gone, and then the founders that `members` lacks.
+    /// Returns the other nodes that are not gone, followed by the founding members that `members` lacks.
     pub fn update(&mut self, members: &Members, config: &Config) -> &[NodeId] {
         let roster = members.roster();
         if self.roster.as_ref() != Some(roster) {
             let named = config.founders.iter().filter(|node| !members.contains_key(node));
             self.nodes =
-                roster.remaining.iter().chain(named).copied().filter(|it| *it != config.node).collect();
+                roster.remaining.iter().chain(named).copied().filter(|node| *node != config.node).collect();
         }
         self.roster = Some(Arc::clone(roster));
         &self.nodes
     }
 
-    /// Takes up to `count` steps of a Fisher-Yates shuffle, and undoes them.
+    /// Picks up to `count` random peers with a partial Fisher-Yates shuffle, which it then undoes.
     pub fn choose(&mut self, count: usize, mut random: impl FnMut() -> u64) -> Vec<NodeId> {
-        let places = (0..self.nodes.len()).rev().take(count);
-        let swaps: Vec<_> = places.map(|last| ((random() % (last as u64 + 1)) as usize, last)).collect();
+        let positions = (0..self.nodes.len()).rev().take(count);
+        let swaps: Vec<_> = positions.map(|last| ((random() % (last as u64 + 1)) as usize, last)).collect();
         swaps.iter().for_each(|&(drawn, last)| self.nodes.swap(drawn, last));
         let chosen = swaps.iter().map(|&(_, last)| self.nodes[last]).collect();
         swaps.iter().rev().for_each(|&(drawn, last)| self.nodes.swap(drawn, last));

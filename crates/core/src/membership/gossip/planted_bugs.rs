@@ -1,4 +1,4 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in gossip.
+//! The [planted bugs](crate::flaw) in gossip.
 
 use crate::membership::Cluster;
 

@@ -1,4 +1,4 @@
-//! Carries out the decisions of [`Startup`](crate::startup::Startup) that change or send the cluster's state.
+//! Carries out the decisions of [`Startup`](crate::startup::Startup) that change or send the cluster state.
 
 use alloc::sync::Arc;
 
@@ -70,7 +70,7 @@ impl Gossip {
         }
     }
 
-    /// A damaged store is used like any other, unless it `may_hold_reaped` values. Without a saved cluster state, the node first has to learn whether it has peers.
+    /// Handles a damaged store. It is used like any other, unless it `may_hold_reaped` values. Without a saved cluster state, the node first has to learn whether it has peers.
     pub fn on_store_damaged(&mut self, cx: &mut Cx, may_hold_reaped: bool) {
         cx.startup.on_store_damaged();
         let has_peers = cx.env.boot.cluster.is_some() && cx.env.cluster.active().any(|node| node != cx.me());
@@ -88,7 +88,7 @@ impl Gossip {
         }
         let was_on_new_disk = cx.startup.is_checking_new_disk(cx.env);
         cx.startup.declare_stale(cx.now.monotonic, seen);
-        // Another boot has agreed to reapings that this one does not know.
+        // Another boot may have agreed to reap keys that this one does not know about.
         cx.env.write_barrier = WriteBarrier::new(cx.time());
         // Other changes must not be saved, because they could hide that the disk is stale.
         if self.saved.digest == cx.env.cluster_digest

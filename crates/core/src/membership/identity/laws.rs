@@ -1,4 +1,4 @@
-//! Checks that no two nodes of a cluster settle different identities, for random orders of gossip, crashes and joins.
+//! Property test: no two nodes of a cluster settle on different IDs, whatever the order of gossip, crashes and joins.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,7 +10,7 @@ use crate::membership::{Change, Cluster, Progress, Share};
 use crate::ring::{Partition, Ring};
 
 const FOUNDERS: u64 = 3;
-/// The number of founders and of nodes that join later, together.
+/// The number of founding members, plus the nodes that join later.
 const NODES: u64 = 5;
 const N: u8 = 2;
 
@@ -24,7 +24,7 @@ enum Step {
     Report(u8),
     /// A node restarts with the state on its disk.
     Restart(u8),
-    /// An operator adds a new node, through the first founder.
+    /// An operator adds a node, through the first founding member.
     Join(u8),
 }
 
@@ -53,12 +53,11 @@ fn node_id(index: u8) -> NodeId {
     NodeId(u64::from(index) + 1)
 }
 
-/// Creates all nodes with the same first state. `proposing` is a bit mask of the founders whose release proposes
-/// identities.
+/// Creates all nodes with the same initial state. `proposing` is a bit mask of the founding members whose release proposes IDs.
 fn create_cluster(proposing: u8) -> (Vec<Node>, u8) {
     let founders: Vec<NodeId> = (1..=FOUNDERS).map(NodeId).collect();
     let mut first = Cluster::founded(&founders, Ring::new(&founders, 8, N).unwrap(), N, &BTreeMap::new());
-    (FOUNDERS + 1..=NODES).for_each(|newcomer| first.members.update(NodeId(newcomer), |_| {}));
+    (FOUNDERS + 1..=NODES).for_each(|joining| first.members.update(NodeId(joining), |_| {}));
     ((0..NODES).map(|_| Node { known: first.clone(), on_disk: first.clone() }).collect(), proposing)
 }
 
@@ -99,7 +98,7 @@ fn report_ring(node: &mut Node, at: u8, proposing: u8) {
         node.known.propose_id(me, StoreId(u64::from(at) + 100));
     }
     let ring = &node.known.ring;
-    let to_fetch = (0..ring.partitions()).map(Partition).filter(|it| ring.transfer(*it, N).0.contains(&me));
+    let to_fetch = (0..ring.partitions()).map(Partition).filter(|partition| ring.transfer(*partition, N).0.contains(&me));
     let progress = Progress { seen, received: to_fetch.collect() };
     node.known.members.update(me, |member| member.progress = progress);
     let again = node.known.clone();

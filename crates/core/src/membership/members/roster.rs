@@ -1,4 +1,4 @@
-//! Lists the nodes of a cluster by their status. Statuses rarely change, so many states of a cluster share one roster.
+//! The nodes of a cluster, by status. Statuses rarely change, so many cluster states share one roster.
 
 use alloc::vec::Vec;
 
@@ -6,13 +6,13 @@ use crate::id::NodeId;
 use crate::membership::MemberStatus;
 use crate::node_map::NodeMap;
 
-/// Each list is in the order of the IDs.
+/// Each list is in ID order.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Roster {
     pub statuses: NodeMap<MemberStatus>,
     pub remaining: Vec<NodeId>,
     pub active: Vec<NodeId>,
-    /// The members whose entries say so, even if the leave was cancelled.
+    /// The members whose entries have the status `Leaving`, even if the leave was cancelled.
     pub leaving: Vec<NodeId>,
 }
 

@@ -6,9 +6,7 @@
 //! identity := node:u64 boot:u64 renewal:u32
 //! ```
 //!
-//! Numbers are big-endian. Kinds 0 to 5 have a `probe`, and kinds 2 to 5 also have an `about`. All kinds have `news`,
-//! except announcements and down notices. All parts have fixed sizes, so that the decoder only has to check lengths. A
-//! packet of another version is rejected as a whole. The failure detector treats it like a lost packet.
+//! Numbers are big-endian. Kinds 0 to 5 have a `probe`, and kinds 2 to 5 also have an `about`. All kinds have `news` (membership updates), except announcements and down notices. All parts have fixed sizes, so the decoder only has to check lengths. A packet of a different version is rejected, and treated as lost.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -60,7 +58,7 @@ pub(crate) struct Packet {
 }
 
 impl Packet {
-    /// Checks whether `bytes` are a notice to the receiver that it is considered down.
+    /// Returns whether `bytes` are a notice to the receiver that it is considered down.
     pub fn is_down_notice(bytes: &[u8]) -> bool {
         bytes.get(1) == Some(&kind::DOWN_NOTICE)
     }
@@ -121,7 +119,7 @@ impl Codec<Identity> for SwimCodec {
             Feed => (kind::FEED, None, None),
             Gossip => (kind::GOSSIP, None, None),
             TurnUndead => (kind::DOWN_NOTICE, None, None),
-            // A broadcast carries data of the application. Cartwheel sends none.
+            // A broadcast carries application data. Cartwheel sends none.
             Broadcast => return Err(CodecError),
         };
         if buf.remaining_mut() < HEADER_BYTES + 1 + IDENTITY_BYTES {

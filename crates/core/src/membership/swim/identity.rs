@@ -1,8 +1,8 @@
 use crate::id::NodeId;
 
-/// Identifies a node in one of its boots. Of two identities of the same node, the greater one is newer, and all nodes
-/// keep that one. In SWIM, an identity that was declared down stays down, so that late news cannot revive it. A node
-/// that restarts or was wrongly declared down therefore comes back under a greater identity.
+/// Identifies one boot of a node. Of two identities of the same node, the greater is newer, and all nodes keep that one.
+///
+/// In SWIM, an identity that was declared down stays down, so that a late update cannot revive it. So a node that restarts, or was wrongly declared down, comes back under a greater identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Identity {
     pub node: NodeId,

@@ -1,5 +1,4 @@
-//! Tests clusters of failure detectors on a simulated network with a seed. Times are measured in probe intervals. All
-//! nodes start at the same time, so their intervals coincide.
+//! Tests of clusters of failure detectors on a seeded, simulated network. Times are measured in probe intervals. All nodes start at the same time, so their intervals coincide.
 
 mod world;
 
@@ -53,9 +52,7 @@ fn the_first_suspicion_takes_as_long_as_theory_says() {
     }
 }
 
-/// With round-robin probing, each node probes every other node at least once in 2n - 1 periods, whatever the order. The
-/// probe itself takes one period, and the suspicion lasts for its own time. News from other nodes can only make this
-/// faster.
+/// With round-robin probing, each node probes every other node at least once in 2n - 1 periods, whatever the order. The probe itself takes one period, and then the suspicion has to time out. Updates from other nodes can only make this faster.
 #[test]
 fn all_nodes_find_a_crashed_node_down_within_the_bound() {
     for (nodes, seed) in [(2, 1), (3, 2), (8, 3), (8, 4), (16, 5), (32, 6), (32, 7)] {
@@ -64,7 +61,7 @@ fn all_nodes_find_a_crashed_node_down_within_the_bound() {
         let crashed = world.crash(victim);
         let suspicion = suspicion(INTERVAL, usize::try_from(nodes).expect("the number fits"));
         let bound = INTERVAL * u32::try_from(2 * nodes).expect("the number fits") + suspicion;
-        let took = world.run_until("all hold it down", bound, |world| world.is_down_for_all(victim));
+        let took = world.run_until("all consider it down", bound, |world| world.is_down_for_all(victim));
         assert!(took.since(crashed) > suspicion, "the suspected node had time to refute the suspicion");
         assert_eq!(world.down_count(), nodes - 1, "each member declares only the crashed node down, once");
         world.run_intervals(20);
@@ -82,8 +79,8 @@ fn news_that_a_node_is_down_spreads_in_a_few_periods() {
         let victim = NodeId(seed);
         world.crash(victim);
         let bound = INTERVAL * 100;
-        let first = world.run_until("somebody holds it down", bound, |world| world.down_count() > 0);
-        let all = world.run_until("all hold it down", bound, |world| world.is_down_for_all(victim));
+        let first = world.run_until("some node considers it down", bound, |world| world.down_count() > 0);
+        let all = world.run_until("all consider it down", bound, |world| world.is_down_for_all(victim));
         assert!(all.since(first) <= INTERVAL * 8, "{:?}", all.since(first));
     }
 }
@@ -116,13 +113,13 @@ fn a_lossy_network_raises_suspicions_that_are_refuted_under_the_same_identity() 
 }
 
 #[test]
-fn a_node_that_restarts_after_it_was_declared_down_is_alive_everywhere_at_once() {
+fn a_node_that_restarts_after_it_was_declared_down_is_alive_everywhere_quickly() {
     let mut world = settled_world(16, 4);
     let victim = NodeId(9);
     world.crash(victim);
-    world.run_until("all hold it down", INTERVAL * 100, |world| world.is_down_for_all(victim));
+    world.run_until("all consider it down", INTERVAL * 100, |world| world.is_down_for_all(victim));
     let back = world.start(victim, 2);
-    world.run_until("those that it turns to know", INTERVAL / 20, |world| world.alive_count() >= 3);
+    world.run_until("the nodes that it contacts consider it up", INTERVAL / 20, |world| world.alive_count() >= 3);
     let alive =
         world.run_until("it is alive everywhere", INTERVAL * 8, |world| !world.is_down_for_any(victim));
     assert!(alive > back);
@@ -142,7 +139,7 @@ fn a_node_that_restarts_quickly_is_never_down() {
     }
 }
 
-/// A node has an old boot number if it starts from an old copy of its disk, for example.
+/// A node has an old boot count if it starts on a stale disk, for example.
 #[test]
 fn a_node_that_starts_with_an_old_boot_number_is_still_found_alive() {
     for (boot, old_boot) in [(2, 1), (7, 0), (7, 7)] {
@@ -152,7 +149,7 @@ fn a_node_that_starts_with_an_old_boot_number_is_still_found_alive() {
         world.start(victim, boot);
         world.run_intervals(20);
         world.crash(victim);
-        world.run_until("all hold it down", INTERVAL * 40, |world| world.is_down_for_all(victim));
+        world.run_until("all consider it down", INTERVAL * 40, |world| world.is_down_for_all(victim));
         world.start(victim, old_boot);
         world.run_until("it is alive everywhere", INTERVAL * 12, |world| !world.is_down_for_any(victim));
         let down_count = world.down_count();
@@ -171,7 +168,7 @@ fn both_sides_of_a_partition_find_each_other_down_and_recover_afterwards() {
     for (nodes, side, seed) in [(2, 1, 1), (3, 1, 2), (8, 1, 3), (8, 4, 4), (16, 5, 5), (32, 16, 6)] {
         let mut world = settled_world(nodes, seed);
         world.partition(side);
-        world.run_until("each side holds the other down", INTERVAL * 200, |world| {
+        world.run_until("each side considers the other down", INTERVAL * 200, |world| {
             world.down_count() == 2 * side * (nodes - side)
         });
         world.run_intervals(100);
@@ -199,7 +196,7 @@ fn a_removed_member_is_forgotten_and_does_not_return_through_late_news() {
     }
     world.run_intervals(30);
     world.crash(removed);
-    world.run_until("who still counts it holds it down", INTERVAL * 50, |world| world.down_count() == 3);
+    world.run_until("the nodes that still list it consider it down", INTERVAL * 50, |world| world.down_count() == 3);
     world.run_intervals(30);
     let by: Vec<NodeId> = world.log.iter().map(|&(_, by, _)| by).collect();
     assert!(by.iter().all(|&by| by > removed), "{by:?}");
@@ -227,7 +224,7 @@ fn a_member_that_is_added_or_comes_back_under_its_name_is_probed() {
     for node in old {
         world.set_members(node, &all);
     }
-    world.run_until("all hold it down", INTERVAL * 20, |world| world.is_down_for_all(NodeId(3)));
+    world.run_until("all consider it down", INTERVAL * 20, |world| world.is_down_for_all(NodeId(3)));
     world.start(NodeId(3), 1);
     world.run_until("all are alive", INTERVAL * 10, World::all_are_alive);
 }
@@ -338,8 +335,8 @@ impl Arbitrary for AnyPacket {
         let mut bytes = packet.encode().expect("encodable");
         assert_eq!(Packet::decode(&bytes), Ok(packet));
         if u8::arbitrary(g) < 30 {
-            let at = usize::arbitrary(g) % bytes.len();
-            bytes[at] = u8::arbitrary(g);
+            let index = usize::arbitrary(g) % bytes.len();
+            bytes[index] = u8::arbitrary(g);
         }
         Self { from: src.node.0, bytes }
     }

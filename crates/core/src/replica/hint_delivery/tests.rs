@@ -56,7 +56,7 @@ fn reply(node: &mut TestNode, hints: &mut HintDelivery, op: OpId, result: Result
     is_awaited
 }
 
-/// Reports the result of deleting a hint: the record now has the state `left`. `None`: there was no such hint.
+/// Reports the result of deleting a hint: the state that the record has `left`, or `None` if there was no such hint.
 fn finish_update(
     node: &mut TestNode,
     hints: &mut HintDelivery,
@@ -152,7 +152,7 @@ fn a_page_with_large_values_is_shortened_and_the_next_one_continues_after_it() {
 
 /// The store ends a page early if the values are large.
 #[test]
-fn a_short_page_with_large_values_is_not_taken_for_the_last_one() {
+fn a_short_page_with_large_values_is_not_mistaken_for_the_last_one() {
     let mut node = TestNode::with(|config| config.background_latency_target = None);
     let mut hints = HintDelivery::default();
     let mut hinted = hinted_records(&mut node, 2);
@@ -193,7 +193,7 @@ fn a_home_keeps_its_record_after_delivering_the_last_hint() {
     assert_eq!(node.take_updates(), [(hinted[0].0.clone(), deletion)]);
 }
 
-/// The record may contain writes that n1 has acknowledged without a hint. Handoff deletes it when all homes have these.
+/// The record may contain writes that n1 has acknowledged without a hint. Handoff deletes it once all homes have them.
 #[test]
 fn a_record_that_may_lack_hints_is_kept_for_handoff() {
     let mut node = TestNode::new();
@@ -226,7 +226,7 @@ fn a_state_that_the_home_refused_is_sent_again_in_another_pass() {
     assert_eq!(begin_pass(&mut node, &mut hints), (None, 64));
 }
 
-/// A home that does not reply is suspected. A slow disk on this node is no reason for that.
+/// A home that does not reply becomes suspected. A slow disk on this node must not cause that.
 #[test]
 fn a_pass_that_times_out_is_repeated() {
     for (all_answered, suspected) in [(false, vec![Event::Suspected { node: HOME }]), (true, vec![])] {
@@ -257,8 +257,7 @@ fn a_pass_that_times_out_is_repeated() {
     }
 }
 
-/// With a fixed timeout, a large value would be sent over a slow link again and again, and its hint would stay for
-/// ever.
+/// With a fixed timeout, a large value would be resent over a slow link again and again, and its hint would stay forever.
 #[test]
 fn a_home_has_more_time_for_a_page_with_large_values() {
     for is_suspected in [false, true] {
@@ -416,7 +415,7 @@ fn a_hint_for_a_former_home_moves_to_the_current_homes() {
     {
         let mut node = TestNode::new();
         let owners = homes.map(NodeId);
-        node.move_partitions(|at, _| owners[at % 3]);
+        node.move_partitions(|index, _| owners[index % 3]);
         if let Some(gone) = gone {
             node.set_status(NodeId(gone), MemberStatus::Removed);
         }
@@ -447,8 +446,7 @@ fn a_hint_for_a_former_home_moves_to_the_current_homes() {
     }
 }
 
-/// n2 dies while other partitions move. If n1 moved the hint to n3 and n4 at once, it would soon delete its record, which
-/// may be one of W copies.
+/// n2 dies while other partitions are moving. If n1 redirected the hint to n3 and n4 immediately, it would soon delete its record, which may be one of W copies.
 #[test]
 fn a_hint_for_a_dead_home_waits_for_the_ring_change_that_replaces_it() {
     let mut node = TestNode::new();
@@ -493,7 +491,7 @@ fn a_page_ends_when_all_redirections_and_deliveries_are_done() {
     reply(&mut node, &mut hints, ops[0], Ok(()));
     node.take_updates();
     finish_update(&mut node, &mut hints, &hinted[1], Some(&hinted[1].1));
-    assert_eq!(take_scan(&mut node), None, "the redirection is under way");
+    assert_eq!(take_scan(&mut node), None, "the redirection is in progress");
     node.run(|cx| hints.on_redirected(cx, HOME, vec![NodeId(3)], hinted[0].0.clone(), 1));
     assert_eq!(take_scan(&mut node), Some((Some(hinted[1].0.clone()), 2)));
 }
@@ -559,6 +557,6 @@ fn a_hint_that_moves_to_a_home_with_a_hint_is_counted_once() {
     node.run(|cx| hints.on_stored(cx, NodeId(3), key.clone(), 10));
     node.run(|cx| hints.on_redirected(cx, HOME, vec![NodeId(4)], key, 10));
     let counted: Vec<_> =
-        node.env.hint_totals.totals().into_iter().map(|(home, it)| (home.0, it.keys)).collect();
+        node.env.hint_totals.totals().into_iter().map(|(home, total)| (home.0, total.keys)).collect();
     assert_eq!(counted, [(3, 1), (4, 1)]);
 }

@@ -1,4 +1,4 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in handoff.
+//! The [planted bugs](crate::flaw) in ownership handoff.
 
 use alloc::vec::Vec;
 

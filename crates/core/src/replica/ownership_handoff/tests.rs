@@ -45,7 +45,7 @@ fn take_scan(node: &mut TestNode, partition: Partition) -> Option<(Option<Key>, 
     }
 }
 
-/// Lets the disk return a page. It returns the requests that n1 then sends.
+/// Lets the disk return a page, and returns the requests that n1 then sends.
 fn receive_page(
     node: &mut TestNode,
     handoff: &mut OwnershipHandoff,
@@ -103,12 +103,12 @@ fn after_a_start_all_partitions_of_other_nodes_are_checked_one_after_the_other()
     list_partitions(&mut node, &mut handoff, Err(StorageError::Failed));
     assert_eq!((handoff.open(), node.next_timer()), (others.len(), Some(INTERVAL)));
 
-    for (at, partition) in others.iter().copied().enumerate() {
+    for (index, partition) in others.iter().copied().enumerate() {
         begin_pass(&mut node, &mut handoff, partition);
         assert!(!handoff.is_idle());
-        assert_eq!(handoff.open(), others.len() - at, "the partition that is being scanned counts as open");
+        assert_eq!(handoff.open(), others.len() - index, "the partition that is being scanned counts as open");
         receive_page(&mut node, &mut handoff, partition, &[], None);
-        let last = at + 1 == others.len();
+        let last = index + 1 == others.len();
         assert_eq!(handoff.is_idle(), last);
         assert_eq!(node.next_timer(), if last { Some(REPLY_TIMEOUT) } else { Some(Duration::ZERO) });
     }
@@ -117,8 +117,7 @@ fn after_a_start_all_partitions_of_other_nodes_are_checked_one_after_the_other()
     assert_eq!((node.take_storage_ops(), node.next_timer()), (vec![], None));
 }
 
-/// If a slow disk returned the page without the record, and the partition counted as checked, n1 would keep the record for
-/// ever.
+/// If a slow disk returned the page without the record, and the partition counted as checked, n1 would keep the record forever.
 #[test]
 fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
     let mut node = TestNode::new();
@@ -203,12 +202,12 @@ fn a_record_is_deleted_when_every_home_has_confirmed_its_state() {
     let (mut handoff, _, records, ops) = request_confirmations(&mut node, 2);
     assert_eq!(ops.iter().map(|(to, _)| *to).collect::<Vec<_>>(), [HOMES, HOMES].concat());
     assert!(records.iter().all(|(key, _)| handoff.is_running(key)));
-    for (at, op) in ops.into_iter().enumerate() {
+    for (index, op) in ops.into_iter().enumerate() {
         assert_eq!(node.take_updates(), []);
         assert!(reply(&mut node, &mut handoff, op, Ok(())));
-        if at % 3 == 2 {
-            assert_eq!(node.take_updates(), [deletion_of(&records[at / 3])]);
-            assert!(!handoff.is_running(&records[at / 3].0));
+        if index % 3 == 2 {
+            assert_eq!(node.take_updates(), [deletion_of(&records[index / 3])]);
+            assert!(!handoff.is_running(&records[index / 3].0));
         }
     }
     for (key, _) in &records {
@@ -259,8 +258,8 @@ fn a_record_that_could_not_be_moved_is_tried_again() {
         }
         let (mut handoff, partition, records, ops) = request_confirmations(&mut node, 1);
         assert_eq!(ops.len(), if obstacle == "away" { 2 } else { 3 });
-        for (at, op) in ops.into_iter().enumerate() {
-            let refused = obstacle == "refused" && at == 1;
+        for (index, op) in ops.into_iter().enumerate() {
+            let refused = obstacle == "refused" && index == 1;
             reply(&mut node, &mut handoff, op, if refused { Err(ReplicaError::Overloaded) } else { Ok(()) });
         }
         match (obstacle, node.take_updates().len()) {
@@ -442,7 +441,7 @@ fn a_new_home_keeps_its_records_during_a_ring_change() {
     let (partition, records) = foreign_records(&node, 1);
     node.change_cluster(|cluster| {
         let owners = cluster.ring.owners().iter().enumerate();
-        let owners = owners.map(|(at, node)| if at == partition.index() { ME } else { *node }).collect();
+        let owners = owners.map(|(index, node)| if index == partition.index() { ME } else { *node }).collect();
         cluster.ring = cluster.ring.moving_to(owners);
         assert_eq!(cluster.ring.phase(), Some(Phase::Copying));
     });

@@ -9,20 +9,17 @@ use crate::membership::Cluster;
 use crate::ring::Token;
 use crate::time::Instant;
 
-/// The number of rounds that a node remembers for each member. A round takes a round trip, so only a write that is delayed by
-/// about this many round trips meets the floor.
+/// The number of rounds that a node remembers per member. A round takes a round trip, so the floor only affects writes that are delayed by about this many round trips.
 const ROUNDS_PER_MEMBER: usize = 32;
 
 /// The lowest fence with which this node accepts a write of each key.
 ///
-/// A write with a lower fence than a round of reaping may be older than the tombstones of that round, but is no danger to
-/// any other key. So recent rounds bar only their own keys, and the writes of clients do not notice that the fence rises.
+/// A write with a lower fence than a reaping round may be older than that round's tombstones, but is no danger to any other key. So recent rounds block only their own keys, and clients' writes are not affected when the fence is raised.
 #[derive(Debug)]
 pub(crate) struct WriteBarrier {
     /// The recent rounds, oldest first.
     rounds: VecDeque<Round>,
-    /// A fence at least as high as that of each earlier round. `None`: the node has not taken part in a round since it
-    /// started, so only the cluster's fence is certain to be high enough.
+    /// A fence at least as high as that of every earlier round. `None` if the node has not been in a round since it started, so that only the cluster's fence is certain to be high enough.
     floor: Option<u64>,
     /// The time since which `rounds` is complete.
     complete_since: Instant,
@@ -40,7 +37,7 @@ impl WriteBarrier {
         Self { rounds: VecDeque::new(), floor: None, complete_since: now }
     }
 
-    /// Bars writes of `keys` with a lower fence than `fence`.
+    /// Blocks writes of `keys` with a fence below `fence`.
     pub fn raise(&mut self, cluster: &Cluster, keys: &[Key], fence: u64, now: Instant) {
         let floor = self.floor.get_or_insert(cluster.fence);
         self.rounds.push_back(Round { fence, tokens: keys.iter().map(Key::token).collect(), asked_at: now });
@@ -51,7 +48,7 @@ impl WriteBarrier {
         }
     }
 
-    /// Returns whether one of the rounds that this node remembers was about `key`, or one of the last `period` may have been.
+    /// Returns whether a remembered round included `key`, or a forgotten one in the last `period` may have.
     pub fn may_have_reaped(&self, key: &Key, period: Duration, now: Instant) -> bool {
         let token = key.token();
         now.since(self.complete_since) < period

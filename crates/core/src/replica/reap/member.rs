@@ -1,4 +1,4 @@
-//! The part that every member has in a reaping: it answers questions, and deletes the tombstones on which all have agreed.
+//! Every member's part in reaping: it answers the reapers' questions, and deletes the tombstones on which all have agreed.
 
 use alloc::vec::Vec;
 
@@ -14,8 +14,7 @@ use crate::pending_storage::Waiter;
 use crate::storage::RecordSummary;
 use crate::version::Digest;
 
-/// A node ignores further requests to delete tombstones while this many wait. It stops answering questions much earlier, so
-/// only a faulty peer sends so many.
+/// A node ignores requests to delete tombstones while this many are queued. It stops answering questions much earlier, so only a faulty peer sends this many.
 const QUEUED_DROPS_MAX: usize = 65_536;
 
 #[derive(Debug)]
@@ -26,7 +25,7 @@ pub(super) struct Question {
 }
 
 impl Reaper {
-    /// Queues a question, unless it is a repetition of one that the store is working on.
+    /// Queues a question, unless it is a retry of one that the store is working on.
     pub fn on_ask(&mut self, cx: &Cx, from: NodeId, op: OpId, keys: Vec<(Key, Digest)>, fence: u64) {
         let is_same = |waiter: &Waiter| matches!(waiter, Waiter::ReapAnswer { from: asker, op: round, .. } if *asker == from && *round == op);
         if keys.len() <= REAP_BATCH_MAX && !cx.env.pending_storage.waiters().any(is_same) {
@@ -42,8 +41,7 @@ impl Reaper {
         }
     }
 
-    /// Records the results of rounds in the cluster's state, and takes the steps that have waited until that state was saved.
-    /// Call this after each input.
+    /// Records the results of rounds in the cluster state, and takes the steps that were waiting for that state to be saved. Call this after each input.
     pub fn follow_up(&mut self, cx: &mut Cx, gossip: &mut Gossip) {
         if let Some(fence) = self.stamping_fence.take() {
             gossip.change(cx, |cluster| cluster.record_stamping(fence));
@@ -70,7 +68,7 @@ impl Reaper {
         }
     }
 
-    /// Continues the work that has paused for the store.
+    /// Resumes the work that was waiting for the store.
     fn resume(&mut self, cx: &mut Cx) {
         if cx.startup.is_serving() {
             self.proceed(cx);
@@ -81,7 +79,7 @@ impl Reaper {
         self.backlog() < cx.env.config.reap_limits.waiting_drops_max as usize && cx.storage_has_room()
     }
 
-    /// Returns the number of unfinished deletions and stamps.
+    /// Returns the number of pending deletions and retention timestamps.
     fn backlog(&self) -> usize {
         self.drops.values().map(Vec::len).sum::<usize>() + self.updates.len() + self.updates_running
     }
@@ -119,7 +117,7 @@ impl Reaper {
         }
     }
 
-    /// Lets the homes delete the queued tombstones, each only if it is still the whole state of its key.
+    /// Has the homes delete the queued tombstones, each only if the state of its key is unchanged.
     pub(super) fn release_drops(&mut self, cx: &mut Cx) {
         for (home, keys) in core::mem::take(&mut self.drops) {
             if home == cx.me() {
@@ -134,7 +132,7 @@ impl Reaper {
         }
     }
 
-    /// Passes as many updates to the store as do not hold up clients. One always runs, so that a busy node reaps too.
+    /// Passes as many updates to the store as it can take without delaying clients. One always runs, so that a busy node reaps too.
     pub(super) fn start_updates(&mut self, cx: &mut Cx) {
         while !self.updates.is_empty()
             && cx.storage_has_room()
@@ -152,7 +150,7 @@ impl Reaper {
         cx.event(Event::Reaped { key });
     }
 
-    /// Notes that the store has finished a deletion or a stamp, with or without success.
+    /// Records that the store has finished a deletion or a retention timestamp, successfully or not.
     pub fn on_update_ended(&mut self, cx: &mut Cx) {
         self.updates_running -= 1;
         self.resume(cx);

@@ -1,4 +1,4 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in reaping.
+//! The [planted bugs](crate::flaw) in reaping.
 
 use super::Round;
 use crate::cx::Cx;
@@ -11,7 +11,7 @@ pub(super) fn end_on_quorum(cx: &Cx, round: &mut Round) {
     }
 }
 
-/// Such a reaping is not announced, because the disks of the skipped members would count as old copies.
+/// Returns whether reaping skips members. It is then not announced, because their disks would count as stale.
 pub(super) fn skips_members(cx: &Cx) -> bool {
     cx.has(Flaw::ReapWithHomeDown) || cx.has(Flaw::ReapOnQuorum)
 }

@@ -1,8 +1,6 @@
-//! Keeps tombstones for longer than backups are kept, so that an old copy of a disk is merely stale.
+//! Retains tombstones for longer than backups are kept, so that a restored disk is merely behind, and cannot bring deleted values back.
 //!
-//! When all members have agreed, the first home [stamps](Stamp) the tombstone instead of deleting it. That takes it out of the
-//! reaper's scans until the [sweeper](crate::replica::Sweeper) ends its wait. When all have agreed again, the first home finds
-//! its stamp, and the tombstone goes.
+//! When all members have agreed, the first home gives the tombstone a [retention timestamp](Stamp) instead of deleting it. That hides it from the reaper's scans until the [sweeper](crate::replica::Sweeper) releases it. When all have agreed again, the first home finds the timestamp, and the tombstone is deleted.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -16,11 +14,10 @@ use crate::pending_storage::Waiter;
 use crate::ring::RingVersion;
 use crate::version::{Siblings, Version};
 
-/// The number of rounds before a stamp. No disk with a higher fence than those of the second round holds an older version of
-/// the key. In the third, all members save such a fence, so each copy of a disk from the time of the wait has one.
+/// The number of rounds before a retention timestamp is set. No disk with a higher fence than those of the second round has an older version of the key. In the third, all members save such a fence, so every copy of a disk that is made during the retention has one.
 pub(super) const AGREEMENTS: u8 = 3;
 
-/// Returns the retention, or `None` if tombstones are not retained.
+/// Returns the retention period, or `None` if tombstones are not retained.
 pub(super) fn in_force(cx: &Cx) -> Option<Duration> {
     cx.env.config.tombstone_retention.filter(|_| cx.env.cluster.has_feature(Feature::RetainedTombstones))
 }
@@ -31,7 +28,7 @@ impl Reaper {
         self.updates.push_back((key, Update::Stamp { stamp, valid_from }, waiter));
     }
 
-    /// Reaps the tombstone if it has waited with a valid stamp. `ring` is that of its last round.
+    /// Reaps the tombstone if it has a valid timestamp whose retention is over. `ring` is that of its last round.
     pub fn on_stamped(&mut self, cx: &Cx, key: &Key, ring: RingVersion, change: &Change) {
         let Some(Stamp { fence, due: None, .. }) = change.stamp else { return };
         if fence >= cx.env.cluster.stamps_valid_from() && ring == cx.env.cluster.ring.version() {
@@ -39,8 +36,7 @@ impl Reaper {
         }
     }
 
-    /// Takes the tombstones that other nodes reap out of this node's scans, a little before those stamp them. They come back
-    /// after each retention, because this node may have become their first home.
+    /// Hides the tombstones that other nodes reap from this node's scans, shortly before those nodes timestamp them. They reappear after each retention period, because this node may have become their first home.
     pub(super) fn leave_to_first_homes(
         &mut self,
         cx: &Cx,
@@ -50,8 +46,8 @@ impl Reaper {
         let Some(retention) = records.first().and_then(|_| in_force(cx)) else { return };
         let time = cx.cluster_time();
         let two_rounds_us = 2 * reap_after.as_micros() as u64;
-        let is_old = |it: &Version| {
-            it.expiry.time().unwrap_or(it.written_at).0.abs_diff(time.for_reads.0) >= two_rounds_us
+        let is_old = |version: &Version| {
+            version.expiry.time().unwrap_or(version.written_at).0.abs_diff(time.for_reads.0) >= two_rounds_us
         };
         for (key, siblings) in records {
             if siblings.versions().iter().all(is_old) {

@@ -18,7 +18,7 @@ fn tombstones(node: &TestNode, count: usize) -> Vec<(Key, Siblings)> {
     node.keys([1, 2, 3], count)
         .into_iter()
         .zip(1..)
-        .map(|(key, at)| (key, state(at, Value::Tombstone)))
+        .map(|(key, counter)| (key, state(counter, Value::Tombstone)))
         .collect()
 }
 
@@ -141,7 +141,7 @@ fn there_is_no_scan_while_the_disk_is_busy_or_the_background_budget_is_used_up()
     assert_eq!(node.take_storage_ops().len(), 1);
 }
 
-/// Only rounds make the number of tombstones smaller. If scans came first, they would use up the budget.
+/// Only rounds reduce the number of tombstones. If scans came first, they would use up the budget.
 #[test]
 fn due_tombstones_come_before_the_next_page() {
     let mut node = TestNode::new();
@@ -181,7 +181,7 @@ fn a_tombstone_is_reaped_when_all_members_have_agreed_twice() {
     let second = next_question(&mut node, &mut reaper);
     assert_eq!((&second.keys, second.fence), (&digests, 7));
     agree(&mut node, &mut reaper, &all_members(), &second, &keys);
-    assert_eq!(node.take_sent(), [], "the cluster's state must record the reaping first");
+    assert_eq!(node.take_sent(), [], "the cluster state must record the reaping first");
     assert_eq!(reaper.fence_to_announce, Some(7));
     release_drops(&mut node, &mut reaper);
     let drop = |to: u64| (NodeId(to), Message::Reap(ReapMessage::Drop { keys: digests.clone() }));
@@ -262,7 +262,7 @@ fn an_overdue_round_ends_when_a_member_is_suspected_or_has_left() {
 }
 
 #[test]
-fn rounds_follow_each_other_at_once_and_share_one_fence() {
+fn rounds_follow_each_other_immediately_and_share_one_fence() {
     let mut node = TestNode::new();
     let mut reaper = Reaper::default();
     let tombstones = tombstones(&node, REAP_BATCH_MAX + 1);
@@ -338,7 +338,7 @@ fn no_round_starts_while_a_member_cannot_reply_or_the_ring_changes() {
     type Obstacle = (&'static str, fn(&mut TestNode), fn(&mut TestNode));
     let obstacles: [Obstacle; 4] = [
         (
-            "a member is away",
+            "a member is down",
             |node| node.suspect(OTHERS[3]),
             |node| node.run(|cx| cx.end_suspicion(OTHERS[3])),
         ),
@@ -429,7 +429,7 @@ fn a_reply_counts_once_and_only_in_its_round_and_with_the_required_fence() {
     assert_eq!((node.take_storage_ops().len(), node.take_sent().len()), (1, 2));
 }
 
-/// One member has another state for one of two keys. That key starts from the beginning, and the other one is reaped.
+/// One member has a different state for one of two keys. That key starts over, and the other is reaped.
 #[test]
 fn a_disputed_tombstone_starts_from_the_beginning() {
     let mut node = TestNode::new();

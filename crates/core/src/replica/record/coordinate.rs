@@ -23,32 +23,31 @@ pub(super) struct Coordination<'a> {
 }
 
 impl Record {
-    /// Issues a dot for `write`, and adds the write to the record. It returns the dot.
-    pub(super) fn coordinate(&mut self, write: &Write, how: Coordination<'_>) -> Result<Dot, UpdateError> {
+    /// Issues a dot for `write`, and adds the new version to the record. Returns the dot.
+    pub(super) fn coordinate(&mut self, write: &Write, settings: Coordination<'_>) -> Result<Dot, UpdateError> {
         let version = match &write.value {
-            WriteContent::Value(value) => self.version_of_value(write, value, how)?,
+            WriteContent::Value(value) => self.version_of_value(write, value, settings)?,
             WriteContent::Changed(mutation) => {
-                // The change must not give a new life to a value that has expired, but is still stored.
+                // The operation must not revive a value that has expired, but is still stored.
                 self.siblings = self.siblings.expired(write.expiry_cutoff().0);
-                self.version_of_change(write, mutation, how)?
+                self.version_of_change(write, mutation, settings)?
             }
         };
         let dot = version.dot;
         assert!(dot.counter > self.siblings.counter(dot.actor), "a write gets a dot that its record knows");
         self.last_dot = Some(dot);
         self.stamp = None;
-        let state = self.siblings.with(version, how.policy).without_values_behind_tombstone(how.policy);
+        let state = self.siblings.with(version, settings.policy).without_values_behind_tombstone(settings.policy);
         let before = core::mem::replace(&mut self.siblings, state);
-        // A version that wins by its time takes in the pasts of the losers. An older winner is not pruned again, because the
-        // versions that it has replaced may still be on other homes.
+        // A version that wins by timestamp absorbs the causal histories of the losers, so it is pruned again. An older winner is not, because other homes may still have the versions that it replaced.
         if let [winner] = self.siblings.versions()
             && winner.dot == dot
-            && how.policy != Policy::KeepSiblings
+            && settings.policy != Policy::KeepSiblings
             && winner.past.entries().len() + winner.past.attempt_entries().len()
-                > how.past_entries_max.min(how.limits.retries_max)
+                > settings.past_entries_max.min(settings.limits.retries_max)
             && !has_data_type(&before)
-            && let past = pruned(&winner.past, &actors(&before), how.past_entries_max)
-            && let past = with_newest_retries(past, how.past_entries_max, how.limits)
+            && let past = pruned(&winner.past, &actors(&before), settings.past_entries_max)
+            && let past = with_newest_retries(past, settings.past_entries_max, settings.limits)
         {
             self.siblings = Siblings::from_versions(alloc::vec![Version { past, ..winner.clone() }]);
         }
@@ -59,22 +58,22 @@ impl Record {
         &self,
         write: &Write,
         value: &Value,
-        how: Coordination<'_>,
+        settings: Coordination<'_>,
     ) -> Result<Version, UpdateError> {
-        let past = self.past_of(write, how);
-        // No write can replace an expired value behind a live one of the same actor, so such values must not pile up there.
+        let past = self.past_of(write, settings);
+        // Expired values must not pile up in a lane behind a live value, because no write could replace them there.
         let time_left = |expiry: Expiry| expiry.0.0.saturating_sub(write.written_at.0);
         let blocks = |version: &Version| {
             let lives_far_longer = time_left(version.expiry) / 2 > time_left(write.expiry);
             (version.has_expired() || lives_far_longer) && !past.contains(version.dot)
         };
         let is_free =
-            |lane: Actor| !self.siblings.versions().iter().any(|it| it.dot.actor == lane && blocks(it));
+            |lane: Actor| !self.siblings.versions().iter().any(|version| version.dot.actor == lane && blocks(version));
         Ok(Version {
-            dot: self.next_dot(0..CHANGE_LANE, is_free, &write.context.0, how)?,
+            dot: self.next_dot(0..CHANGE_LANE, is_free, &write.context.0, settings)?,
             past,
             request: write.request,
-            written_at: self.time_of(write, how.policy),
+            written_at: self.time_of(write, settings.policy),
             value: value.clone(),
             expiry: write.expiry,
         })
@@ -84,22 +83,22 @@ impl Record {
         &self,
         write: &Write,
         mutation: &Mutation,
-        how: Coordination<'_>,
+        settings: Coordination<'_>,
     ) -> Result<Version, UpdateError> {
         let held = MergedValue::of(&self.siblings, mutation.op.kind());
         let is_free = |lane: Actor| held.staying().iter().all(|dot| dot.actor != lane);
         let context = mutation.context.as_ref().map_or(&write.context.0, |context| &context.0);
-        let dot = self.next_dot(CHANGE_LANE..CHANGE_LANE + 1, is_free, context, how)?;
+        let dot = self.next_dot(CHANGE_LANE..CHANGE_LANE + 1, is_free, context, settings)?;
         let dot = mutation.op.timed(dot, write.written_at);
 
-        // The past does not contain the context of the client, which may know versions that have not arrived here yet.
+        // The causal history omits the client's context, which may cover versions that have not arrived here yet.
         let attempt = u32::try_from(write.context.0.attempt_of(write.request)).unwrap_or(u32::MAX);
         let Context(past) = Context(held.past()).with_attempt(write.request, attempt);
         let past = past.with_newest_attempt(write.request, &self.siblings);
-        let past = with_newest_retries(past, how.past_entries_max, how.limits);
+        let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
 
         let edit =
-            Edit { mutation, dot, request: write.request, retries: past.attempts(), limits: how.limits };
+            Edit { mutation, dot, request: write.request, retries: past.attempts(), limits: settings.limits };
         let value = Value::DataType(Arc::new(held.updated(edit).map_err(UpdateError::Mutation)?));
         Ok(Version {
             dot,
@@ -111,18 +110,14 @@ impl Record {
         })
     }
 
-    /// Returns the past of the version that `write` creates.
+    /// Returns the causal history of the version that `write` creates.
     ///
-    /// The past contains the context of the client. In a bucket that shows one value, it also contains all stored
-    /// versions, unless the write may be outdated: a client cannot reconcile versions that it does not get, so they
-    /// would accumulate.
+    /// It contains the client's context. In a bucket that shows one value, it also contains all stored versions, unless the write may be outdated. A client cannot reconcile versions that it never sees, so they would accumulate.
     ///
-    /// Its actors are pruned, except if the record contains a data type. An old copy of a data type, written by an actor
-    /// that was pruned, would not be a harmless false sibling: it would bring deleted elements back. Those of a delete are
-    /// not pruned either, because a fallback cannot know which versions it replaces.
-    fn past_of(&self, write: &Write, how: Coordination<'_>) -> VersionVector {
+    /// The history is pruned, with two exceptions. In a record with a data type, a stale version from a pruned actor would not be a harmless false sibling, but would bring deleted elements back. And a delete is not pruned, because a fallback cannot know which versions it replaces.
+    fn past_of(&self, write: &Write, settings: Coordination<'_>) -> VersionVector {
         let mut seen = write.context.0.clone();
-        if how.policy == Policy::OneValue && !self.may_be_outdated(write) {
+        if settings.policy == Policy::OneValue && !self.may_be_outdated(write) {
             seen.join(&self.siblings.context().0);
         }
         for tombstone in self.spent_tombstones(&write.context.0) {
@@ -130,19 +125,19 @@ impl Record {
             seen.insert(tombstone.dot);
         }
         let seen = seen.with_latest(WallTime::default()).with_newest_attempt(write.request, &self.siblings);
-        let seen = with_newest_retries(seen, how.past_entries_max, how.limits);
-        if seen.entries().len() <= how.past_entries_max
+        let seen = with_newest_retries(seen, settings.past_entries_max, settings.limits);
+        if seen.entries().len() <= settings.past_entries_max
             || write.value == Value::Tombstone.into()
             || has_data_type(&self.siblings)
         {
             return seen;
         }
-        pruned(&seen, &actors(&self.siblings), how.past_entries_max)
+        pruned(&seen, &actors(&self.siblings), settings.past_entries_max)
     }
 
-    /// Returns the tombstones that a write with `context` replaces without having read them, because they are no conflict for a
-    /// client: the [stamped](super::Stamp) ones, and those of expired values. None may take an earlier sibling of its actor along,
-    /// nor content of a data type, which another home may have renewed.
+    /// Returns the tombstones that a write replaces even if its `context` does not cover them, because no client would see them as a conflict: [retained](super::Stamp) ones, and those of expired values.
+    ///
+    /// Replacing one must not also replace an earlier sibling from the same actor, or the content of a data type whose expiry another home may have extended.
     fn spent_tombstones(&self, context: &VersionVector) -> impl Iterator<Item = &Version> {
         let versions = self.siblings.versions();
         let is_stamped = self.is_stamped();
@@ -150,7 +145,7 @@ impl Record {
         let clocks: Vec<&VersionVector> = versions
             .iter()
             .filter(is_unseen)
-            .filter_map(|it| if let Value::DataType(value) = &it.value { Some(value.clock()) } else { None })
+            .filter_map(|version| if let Value::DataType(value) = &version.value { Some(value.clock()) } else { None })
             .collect();
         let must_stay = |version: &&Version| {
             let knows_content = |clock: &&VersionVector| {
@@ -160,7 +155,7 @@ impl Record {
             !version.has_expired() || clocks.iter().any(knows_content)
         };
         let staying: Vec<Dot> =
-            versions.iter().filter(is_unseen).filter(must_stay).map(|it| it.dot).collect();
+            versions.iter().filter(is_unseen).filter(must_stay).map(|version| version.dot).collect();
         let is_spent = move |version: &Version| {
             let Dot { actor, counter } = version.dot;
             version.has_expired()
@@ -170,16 +165,14 @@ impl Record {
         versions.iter().filter(move |version| is_stamped || is_spent(version))
     }
 
-    /// Checks whether `write` was forwarded, and a stored version is as late as the write, or later. The client of the
-    /// stored version may then have read `write` already, as a version from another coordinator. A write that came
-    /// directly from its client is always new.
+    /// Returns whether `write` was forwarded, and a stored version is at least as recent. The client of that version may already have read `write`, as applied by another coordinator. A write that comes directly from its client is always new.
     fn may_be_outdated(&self, write: &Write) -> bool {
         write.was_forwarded() && self.siblings.latest_time() >= Some(write.written_at)
     }
 
-    /// Returns the time of the version that `write` creates. In a bucket that shows one value, a write must be later
-    /// than all versions that it replaces. Otherwise, an old version that is earlier than a replaced one could be later
-    /// than the write, and be shown again.
+    /// Returns the timestamp of the version that `write` creates.
+    ///
+    /// In a bucket that shows one value, a write must be later than all versions that it replaces. Otherwise a version that one of those had hidden could be later than the write, and become visible again.
     fn time_of(&self, write: &Write, policy: Policy) -> WallTime {
         match self.siblings.latest_time() {
             Some(WallTime(latest)) if policy == Policy::OneValue && !self.may_be_outdated(write) => {
@@ -189,26 +182,26 @@ impl Record {
         }
     }
 
-    /// Returns the next dot for this record, in the first of `lanes` that is free. The record's own actor continues only if this
-    /// store has been continuous since the actor was created, and if nobody, not even the client, knows a later dot of it.
-    /// Otherwise a new actor starts.
+    /// Returns the next dot for this record, in the first of `lanes` that is free.
+    ///
+    /// The record's actor continues only if this store cannot have forgotten any of its dots, and neither the record nor the client's context has a later one. Otherwise a new actor starts.
     fn next_dot(
         &self,
         lanes: core::ops::Range<u64>,
         is_free: impl Fn(Actor) -> bool,
         context: &VersionVector,
-        how: Coordination<'_>,
+        settings: Coordination<'_>,
     ) -> Result<Dot, UpdateError> {
         let highest_known = |actor| self.siblings.counter(actor).max(context.counter(actor));
         let continued = |last: Dot| {
             let actor = lanes.clone().map(|lane| last.actor.in_lane(lane)).find(|&actor| is_free(actor))?;
-            let may_continue = actor.store == how.mint.store
-                && actor.boot >= how.continuous_since
+            let may_continue = actor.store == settings.mint.store
+                && actor.boot >= settings.continuous_since
                 && highest_known(actor) <= last.counter;
             Dot { actor, ..last }.next().filter(|_| may_continue)
         };
         let minted = || {
-            let actor = how.mint.in_lane(lanes.start);
+            let actor = settings.mint.in_lane(lanes.start);
             Dot { actor, counter: highest_known(actor) }.next()
         };
         self.last_dot.and_then(continued).or_else(minted).ok_or(UpdateError::Spent)

@@ -1,19 +1,18 @@
-//! Limits the growth of a key by the writes of clients.
+//! Limits on how far client writes can grow a key.
 //!
-//! A merge must never fail, because both sides may hold acknowledged writes. So only a coordinator checks these limits, and a
-//! record has room for many times as much. A write that does not make the key larger is always accepted: it is the way back.
+//! A merge must never fail, because both sides may have acknowledged writes. So only a coordinator checks these limits, and a record has room for many times as much. A write that does not make the key larger is always accepted, so that clients can shrink it again.
 
 use super::{UpdateError, Write, WriteContent};
 use crate::datatype::{Kind, MergedValue, Refusal};
 use crate::version::{SIBLINGS_MAX, Siblings, Value};
 
-/// The maximum number of entries in the pasts of all siblings together. Only contexts of other keys add so many.
+/// The maximum total number of entries in the causal histories of all siblings. Only contexts from other keys can add this many.
 const PAST_ENTRIES_MAX: usize = 1 << 17;
 
 /// Tombstones do not count as siblings, but a record must have room for them too.
 const VERSIONS_MAX: usize = SIBLINGS_MAX + SIBLINGS_MAX / 2;
 
-/// Checks the state that `write` leaves, against `bytes_max` and the state before.
+/// Checks that `write` has not grown the state beyond `bytes_max` or the other limits.
 pub(super) fn check_growth(
     write: &Write,
     before: &Siblings,
@@ -26,7 +25,7 @@ pub(super) fn check_growth(
     }
     let count = before.versions().len();
     let bytes = before.value_bytes();
-    // The past of a write that replaces all siblings has their entries, and their dots.
+    // A write that replaces all siblings inherits their entries, plus their dots.
     let has_long_pasts = past_entries(after) > PAST_ENTRIES_MAX.max(past_entries(before) + count);
     let has_too_many =
         after.value_count() > SIBLINGS_MAX.max(before.value_count()) || after.outnumbers(count, VERSIONS_MAX);

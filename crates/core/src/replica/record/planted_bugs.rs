@@ -1,4 +1,4 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in the coordination of a write.
+//! The [planted bugs](crate::flaw) in the coordination of a write.
 
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
@@ -30,7 +30,7 @@ impl Record {
             && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
         {
             let value = WriteContent::Changed(Arc::new(Mutation { op: mutation.op.clone(), context: None }));
-            // The time of the write comes from its context too, and would put the assignments in order.
+            // The timestamp also derives from the context, and would order the assignments correctly.
             return Cow::Owned(Write { value, written_at: WallTime(0), ..write.clone() });
         }
         if flaw == Some(Flaw::WinnerForgetsLosers)
@@ -48,16 +48,14 @@ impl Record {
         Cow::Borrowed(write)
     }
 
-    /// Returns the last dot of the store of `mint` that the stored state knows. A planted bug continues the count
-    /// there.
+    /// Returns the last dot from the store of `mint` that the stored state covers. A planted bug continues counting from there.
     fn last_received_dot(&self, mint: Actor) -> Option<Dot> {
         let seen = self.siblings.context().0;
         let is_own = |dot: &Dot| dot.actor.node == mint.node && dot.actor.store == mint.store;
         seen.entries().iter().copied().filter(is_own).max()
     }
 
-    /// Returns `write` as a coordinator understands it if all siblings share one version vector, which is a planted
-    /// bug. If the client did not know the whole state, the write replaces none of the stored versions.
+    /// Returns `write` as it would act if all siblings shared one version vector. Unless the client had read the entire state, it replaces none of the stored versions.
     fn without_dots(&self, write: &Write) -> Write {
         let mut write = write.clone();
         if !write.context.0.covers(&self.siblings.context().0) {

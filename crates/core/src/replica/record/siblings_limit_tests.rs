@@ -1,4 +1,4 @@
-//! Tests the limits on the size and the number of siblings, [`Update::CoordinateWithin`].
+//! Tests of the limits that [`Update::CoordinateWithin`] sets on the size and number of siblings.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -47,8 +47,7 @@ impl Store {
         (coordinate, within)
     }
 
-    /// Writes a value with this context, and checks the result against the limit. It returns whether the write was
-    /// accepted.
+    /// Writes a value with this context, and checks the result against the limit. Returns whether the write was accepted.
     fn put(&mut self, context: Context, bytes: u8) -> bool {
         let before = self.record.siblings.value_bytes();
         let (coordinate, within) = self.update(context, bytes);
@@ -98,8 +97,8 @@ cartwheel_laws::laws! {
         let [one, two] = stores.each_ref().map(|store| store.record.siblings.clone());
         stores[0].merge(&two);
         let all = one.merge(&two, Policy::KeepSiblings);
-        let is_whole = stores[0].record.siblings == all;
-        is_whole && stores[0].put(all.context(), u8::MAX) && stores[0].record.siblings.versions().len() == 1
+        let is_complete = stores[0].record.siblings == all;
+        is_complete && stores[0].put(all.context(), u8::MAX) && stores[0].record.siblings.versions().len() == 1
     }
 }
 

@@ -1,4 +1,4 @@
-//! Lets a tombstone wait on the disk for its [retention](crate::NodeConfig::tombstone_retention), without any cost in memory.
+//! Retention timestamps, which let a tombstone wait out its [retention](crate::NodeConfig::tombstone_retention) on disk, without using memory.
 
 use core::time::Duration;
 
@@ -6,17 +6,16 @@ use super::{Record, UpdateError};
 use crate::time::WallTime;
 use crate::version::Digest;
 
-/// The timer of a record's tombstones. It never leaves its node.
+/// The retention timestamp of a record's tombstones. It is never sent to other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Stamp {
-    /// The low half of the digest of the tombstones. The stamp ends when the record gets another state.
+    /// The low half of the digest of the tombstones. The stamp is void once the state of the record changes.
     pub(crate) state: u64,
-    /// No disk with a higher fence holds an older version of the key. 0: the members have not agreed on that.
+    /// No disk with a higher fence has an older version of the key. 0 if the members have not agreed on that.
     pub fence: u64,
-    /// The beginning of the wait. `None`: release 803ff86f has made the stamp, and did not note it.
+    /// When the retention started. `None` if the stamp was written by release 803ff86f, which does not record it.
     pub since: Option<WallTime>,
-    /// The end of the wait under the retention that applied last, for stores that cannot scan by `since`. `None`: the wait is
-    /// over.
+    /// When the retention ends under the latest setting, for stores that cannot scan by `since`. `None` if it is over.
     pub due: Option<WallTime>,
 }
 
@@ -26,7 +25,7 @@ impl Stamp {
         Self { state: state.0 as u64, fence, since: Some(now), due: Some(due) }
     }
 
-    /// Returns this stamp under the retention of `new`, at the time of `new`. A wait whose beginning is not known begins then.
+    /// Returns this stamp with the retention period of `new`, as of the time of `new`. If its start is unknown, the retention starts then.
     fn continued(self, new: Self) -> Self {
         let Some(now) = new.since else { return self };
         let Some(new_due) = new.due else { return self };
@@ -37,26 +36,25 @@ impl Stamp {
 }
 
 impl Record {
-    /// Checks whether [`ScanTombstones`](crate::internal::StorageOp::ScanTombstones) returns this record: it has only tombstones,
-    /// which do not wait, and no hints.
+    /// Returns whether [`ScanTombstones`](crate::internal::StorageOp::ScanTombstones) returns this record: it has only tombstones, no hints, and no retention in progress.
     pub fn is_reapable(&self) -> bool {
         self.has_only_tombstones()
             && self.hints.is_empty()
             && self.current_stamp().is_none_or(|stamp| stamp.due.is_none())
     }
 
-    /// Returns the time since which the tombstones of this record wait, if they do. An unknown time counts as long ago.
+    /// Returns when the retention of this record's tombstones started, if it is in progress. An unknown start counts as long ago.
     pub fn waits_since(&self) -> Option<WallTime> {
         let stamp = self.current_stamp().filter(|stamp| stamp.due.is_some())?;
         Some(stamp.since.unwrap_or_default())
     }
 
-    /// Checks whether [`ScanExpired`](crate::internal::StorageOp::ScanExpired) with these times returns this record.
+    /// Returns whether [`ScanExpired`](crate::internal::StorageOp::ScanExpired) with these times returns this record.
     pub fn is_due(&self, now: WallTime, stamped_by: WallTime) -> bool {
         self.siblings.next_expiry().is_due(now) || self.waits_since().is_some_and(|since| since <= stamped_by)
     }
 
-    /// Checks whether the tombstones of this record stay only for the sake of old copies of disks.
+    /// Returns whether the tombstones of this record are only kept in case a node restarts on a stale disk.
     pub fn is_stamped(&self) -> bool {
         self.current_stamp().is_some()
     }
@@ -83,7 +81,7 @@ impl Record {
         Ok(stamp)
     }
 
-    /// Returns the tombstones to the reaper's scans. If that is too early, the next stamp continues the wait.
+    /// Makes the tombstones visible to the reaper's scans again. If that is too early, the next stamp continues the retention.
     pub(super) fn end_wait(&mut self) {
         self.stamp = self.current_stamp().map(|stamp| Stamp { due: None, ..stamp });
     }

@@ -19,7 +19,7 @@ fn a_rebuilt_record_contains_only_the_state_of_the_other_homes() {
     let rebuilt = rebuild(&elsewhere).apply(None).unwrap().0.unwrap();
     assert_eq!((&rebuilt.siblings, rebuilt.last_dot, rebuilt.hints.len()), (&elsewhere, None, 0));
     assert_eq!(rebuild(&Siblings::default()).apply(None).unwrap().0, None, "no record exists");
-    // The record was already rebuilt, and has a new write since then. A second rebuild does not lose that write.
+    // The record was already rebuilt, and has been written since. A second rebuild does not lose that write.
     let written = put(2, Context::default(), 2).apply(Some(&rebuilt)).unwrap().0.unwrap();
     assert_eq!(rebuild(&elsewhere).apply(Some(&written)).unwrap().0, Some(written));
 }
@@ -91,8 +91,7 @@ fn an_actor_does_not_continue_if_the_client_knows_a_later_dot_of_it() {
     assert_eq!(change.dot.unwrap().actor, actor(2));
 }
 
-/// A client can claim in its context that it knows any later dot of the next actor. The store still issues only dots that
-/// it can read again, and accepts further writes to the key.
+/// A client's context can claim any dot of the next actor. The store still issues only dots that it can read back, and accepts more writes to the key.
 #[test]
 fn a_forged_context_cannot_make_a_counter_overflow() {
     let claim = |mint, counter| Context([Dot { actor: actor(mint), counter }].into_iter().collect());
@@ -179,8 +178,7 @@ fn a_missing_record_cannot_get_a_hint() {
     assert_eq!(Update::Owe { home: HOME }.apply(None), Err(UpdateError::NotFound));
 }
 
-/// Tests the truncation of the Dynamo paper. Twelve actors of one store write a key in turn, so the entry of the first
-/// one is pruned. If a replica still stores the first version, a merge with it creates exactly one false sibling.
+/// The Dynamo paper's truncation. Twelve actors of one store write a key in turn, so the entry of the first is pruned. A merge with a replica that still has the first version creates exactly one false sibling.
 #[test]
 fn a_pruned_past_can_cause_one_false_sibling() {
     let mut siblings = Siblings::default();

@@ -1,4 +1,4 @@
-//! Defines the updates that the core sends to a store, and the pure function that applies them to a record.
+//! The updates that the core sends to a store, and the pure function that applies them to a record.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -19,61 +19,49 @@ use crate::version::{Actor, Digest, Dot, Policy, Siblings};
 /// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Update {
-    /// The store must issue a dot for a client's write, and add the write to the record.
+    /// Issues a dot for a client's write, and adds the new version to the record.
     Coordinate {
-        /// The pointer keeps `Update` small, because every storage request is moved several times.
+        /// Behind a pointer to keep `Update` small, because every storage request is moved several times.
         write: Arc<Write>,
-        /// The dot that this coordinator issued earlier for the same request. If the record knows this dot, even if
-        /// only from the past of a later version, no second dot is issued.
+        /// The dot that was issued for an earlier attempt of the request. If the record contains it, even if only in a causal history, no second dot is issued.
         made: Option<Dot>,
-        /// The actor for the dot if the record has no actor that may continue its count.
+        /// The actor to use if the record has none that may continue.
         mint: Actor,
-        /// The first boot of this store whose actors may continue. Dots of earlier actors can be missing here although
-        /// peers or clients know them: after an unclean stop, or on a copy of the disk.
+        /// The first boot of this store whose actors may continue. After a crash, or on a copy of the disk, the store may lack dots of earlier actors that peers or clients have seen.
         continuous_since: u64,
         past_entries_max: u32,
-        /// The home that this node replaces as a fallback, if any. The record gets a hint for it.
+        /// The home to store a hint for, if this node is a fallback.
         owed: Option<NodeId>,
         policy: Policy,
         flaw: Option<Flaw>,
     },
-    /// The store must merge a state from another node into the record, and add a hint for `owed`, the home that this node
-    /// replaces as a fallback.
+    /// Merges a state from another node into the record. Adds a hint for the home `owed`, if this node is its fallback.
     Merge { siblings: Siblings, owed: Option<NodeId>, policy: Policy },
-    /// The store must add a hint for `home` to the existing record.
+    /// Adds a hint for `home` to an existing record.
     Owe { home: NodeId },
-    /// The store must replace the hint for `home`, which is no longer a home of the key, with hints for the homes in
-    /// `to`. If there are none, the hint is deleted without a replacement, and this node keeps the key itself.
+    /// Replaces the hint for `home`, which is no longer a home of the key, with hints for the homes in `to`. If there are none, the hint is deleted, and this node keeps the key itself.
     Redirect { home: NodeId, to: Vec<NodeId> },
-    /// This update changes nothing. Once this update is durable, all earlier updates are durable too.
+    /// Changes nothing. Once it is durable, all earlier updates are too.
     Confirm,
-    /// The store must delete the record, which has the state `held`, because this node need not keep it: all homes
-    /// store this state durably, or all nodes have agreed to reap this tombstone. The record stays if its state is a
-    /// different one by now, or if it has hints.
+    /// Deletes the record, because all homes have durably stored the state `held`, or all nodes have agreed to reap this tombstone. The record stays if its state has changed since, or if it has hints.
     Drop { held: Digest },
-    /// The store must delete the hint for `home`, because `home` durably stores the state `delivered`. The hint stays
-    /// if the state of the record is a different one by now.
+    /// Deletes the hint for `home`, which has durably stored the state `delivered`. The hint stays if the state of the record has changed since.
     Settle { home: NodeId, delivered: Digest, settled: LastHintAction },
-    /// The store must rebuild a damaged record from the merged state of the other homes. If that is empty, no record is
-    /// created. This is the only update that the store applies to a record that fails its checksum. It then treats the
-    /// record as missing. If the record can be read again by now, the state is merged into it.
+    /// Rebuilds a damaged record from the merged state of the other homes. If that is empty, no record is created.
+    ///
+    /// This is the only update that a store applies to a record that fails its checksum, which it then treats as missing. If the record has become readable again, the state is merged into it.
     Salvage { siblings: Siblings, policy: Policy },
-    /// The store must apply an [`Update::Coordinate`], unless it leaves siblings that take more than
-    /// `siblings_bytes_max`, and more than before, or more than [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX) siblings, and more than before. For a
-    /// change of a data type, `siblings_bytes_max` limits the size of the resulting value instead.
+    /// Applies an [`Update::Coordinate`], unless the siblings would grow, and exceed `siblings_bytes_max` or [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max` limits the size of the resulting value instead.
     CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
-    /// The store must replace the values of the existing record that have expired at `now` with their tombstones,
-    /// and end the wait of stamped tombstones.
+    /// Replaces the values of an existing record that have expired at `now` with tombstones. Also makes retained tombstones reapable again.
     Expire { now: WallTime, policy: Policy },
-    /// The store must stamp the tombstones of the record. If they have a stamp with at least the fence `valid_from`, that one
-    /// stays, and only takes over the retention.
+    /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least `valid_from` stays, and only adopts the new retention period.
     Stamp { stamp: Stamp, valid_from: u64 },
-    /// The store must apply this change of a data type, and its counters must forget no names yet. A node that is out of touch
-    /// may have counted the same requests.
+    /// Applies a data type operation without letting its counters forget any request IDs, because an unreachable node may have counted the same requests.
     KeepingNames(Box<Update>),
 }
 
-/// Recordings contain hashes of outputs, so a stamp has the hash of its released form. The others are those that `derive` defines.
+/// Recordings contain hashes of outputs, so `Stamp` hashes like its released form, and the other released variants as `derive` would hash them.
 impl Hash for Update {
     fn hash<H: Hasher>(&self, state: &mut H) {
         match self {
@@ -107,11 +95,12 @@ impl Hash for Update {
     }
 }
 
+/// What happens to a record when its last hint has been delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LastHintAction {
-    /// The store must keep the record, because this node is a home of the key, or because other homes may lack it.
+    /// Keep the record, because this node is a home of the key, or because other homes may lack it.
     KeepRecord,
-    /// The store must delete the record, because this node was only a fallback.
+    /// Delete the record, because this node was only a fallback.
     DropRecord,
 }
 
@@ -120,15 +109,15 @@ pub enum LastHintAction {
 pub struct Change {
     /// The state of the key after the update.
     pub siblings: Siblings,
-    /// The dot that `Coordinate` issued, now or earlier for the same request.
+    /// The dot that `Coordinate` issued, now or for an earlier attempt of the same request.
     pub dot: Option<Dot>,
-    /// The stamp that the record has after [`Update::Stamp`].
+    /// The retention timestamp that the record has after [`Update::Stamp`].
     pub stamp: Option<Stamp>,
     /// The homes that got a new hint. Only a redirection can add more than one.
     pub newly_owed: Vec<NodeId>,
 }
 
-/// The digests of traces depend on this, so it is the hash of the released form.
+/// Hashes like the released form, because the digests of traces depend on it.
 impl Hash for Change {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { siblings, dot, stamp, newly_owed } = self;
@@ -136,20 +125,22 @@ impl Hash for Change {
     }
 }
 
+/// Why an update was rejected. The record is left unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum UpdateError {
-    /// The record does not exist, or does not have the hint that the update was to delete or redirect. Each hint must
-    /// be subtracted from the totals only once.
+    /// The record does not exist, or lacks the hint that the update was to delete or redirect. This keeps a hint from being subtracted from the totals twice.
     NotFound,
-    /// The record is not deleted, because its state has changed or because it has hints.
+    /// The state of the record has changed since the update was issued, or the record was to be deleted but has hints.
     MovedOn,
-    /// The data type refuses the operation.
+    /// The data type rejects the operation.
     Mutation(Refusal),
-    /// The coordinator cannot issue a dot. The request claims to know the last possible dot of the very actor that
-    /// was created for this write. No correct client does that.
+    /// The coordinator cannot issue a dot, because the context claims the last possible dot of the actor that was just created for this write. No correct client sends such a context.
     Spent,
-    /// The write would make the siblings larger than the limit, or leave too many of them. `bytes` is the present size.
-    SiblingsTooLarge { bytes: u64 },
+    /// The write would make the siblings too large or too many.
+    SiblingsTooLarge {
+        /// The total size of the values that are already stored.
+        bytes: u64,
+    },
 }
 
 impl Update {
@@ -170,14 +161,14 @@ impl Update {
         }
     }
 
-    /// Applies this update to the `stored` record. It returns the new record (`None`: the store must delete the record)
-    /// and the change to report to the core. This function is pure. If it refuses the update, the store keeps the
-    /// record as it is.
+    /// Applies this update to the `stored` record. This is a pure function.
+    ///
+    /// Returns the new record, or `None` if the store must delete it, and the change to report to the core. After an error, the store leaves the record unchanged.
     pub fn apply(&self, stored: Option<&Record>) -> Result<(Option<Record>, Change), UpdateError> {
         self.apply_within(stored, &Limits::DEFAULT)
     }
 
-    /// Does the same as [`apply`](Self::apply), with other limits than those of real nodes.
+    /// Like [`apply`](Self::apply), with custom limits.
     pub fn apply_within(
         &self,
         stored: Option<&Record>,
@@ -199,16 +190,16 @@ impl Update {
                 policy,
                 flaw,
             } => {
-                let how = Coordination {
+                let settings = Coordination {
                     mint: *mint,
                     continuous_since: *continuous_since,
                     past_entries_max: *past_entries_max as usize,
                     policy: *policy,
                     limits,
                 };
-                let write = &*record.apply_planted_bugs(write, *mint, how.past_entries_max, *policy, *flaw);
+                let write = &*record.apply_planted_bugs(write, *mint, settings.past_entries_max, *policy, *flaw);
                 let known = write.dot_in(&record.siblings, *made);
-                dot = Some(known.map_or_else(|| record.coordinate(write, how), Ok)?);
+                dot = Some(known.map_or_else(|| record.coordinate(write, settings), Ok)?);
                 homes_added = record.add_hints(*hint_home);
             }
             Self::Stamp { stamp: new, valid_from } => stamp = Some(record.set_stamp(*new, *valid_from)?),

@@ -11,20 +11,20 @@ use crate::membership::{Cluster, Feature};
 use crate::startup::{LocalData, Stage, Startup, UnreplicatedBoots};
 use crate::time::{Now, WallTime};
 
-/// Says which writes to rescue, and where to.
+/// Which writes to rescue, and where to send them.
 #[derive(Debug)]
 pub(crate) struct RescueOrder {
-    /// The writes of this boot of the store and of all later ones are newer than the copy.
+    /// The writes of this boot and all later ones were made after the disk was copied.
     pub first_boot: Option<u64>,
     /// The same for records with hints. It can be an earlier boot, whose other writes may have been deleted and reaped.
     pub first_hinted_boot: Option<u64>,
-    /// This is true if a bucket has one home, whose records must all be rescued.
+    /// Whether some bucket has a single home, so that all its records must be rescued.
     pub has_single_homes: bool,
     /// A damaged store sends the records that its node has written at this time or later.
     pub written_since: Option<WallTime>,
-    /// The cluster's state as the peers know it.
+    /// The cluster state as the peers know it.
     pub cluster: Arc<Cluster>,
-    /// The members that take part and answer.
+    /// The members that are serving and reachable.
     pub receivers: Vec<NodeId>,
 }
 
@@ -40,7 +40,7 @@ impl Startup {
         let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
         let is_damaged = is_member && matches!(self.data, LocalData::Damaged { .. });
         let written_since = unreaped_since(env, now, &cluster).filter(|_| is_damaged);
-        // Other nodes may have got the writes of a boot that they knew, and deleted and reaped them.
+        // Other nodes may have received the writes of a boot that they knew, and deleted and reaped them.
         let needs_hint = |boots: &UnreplicatedBoots| boots.were_heard && cluster.fence > env.cluster.fence;
         let first_unreplicated_boot = boots.filter(|boots| !needs_hint(boots)).map(|boots| boots.first);
         let first_unseen_boot = self.fork(env).map(|fork| fork.first_boot);
@@ -62,7 +62,7 @@ impl RescueOrder {
         self.first_boot.is_some() || self.has_single_homes || self.written_since.is_some()
     }
 
-    /// Returns the homes of `key` that answer, or else any one receiver. That one hands the record over to the homes.
+    /// Returns the homes of `key` that are reachable, or else any one receiver, which then hands the record off to the homes.
     pub(super) fn receivers_of(&self, key: &Key) -> Vec<NodeId> {
         let mut homes = self.cluster.ring.placement(key.token(), self.cluster.homes_per_key()).homes();
         homes.retain(|home| self.receivers.contains(home));
@@ -70,8 +70,7 @@ impl RescueOrder {
     }
 }
 
-/// Returns a time such that no write since then can have been deleted and reaped, if one is known. Each reaping raises the
-/// fence first.
+/// Returns a time since which no write can have been deleted and reaped, if one is known. Reaping always raises the fence first.
 fn unreaped_since(env: &Env, now: Now, cluster: &Cluster) -> Option<WallTime> {
     if cluster.fence == 0 {
         return Some(WallTime(0));

@@ -1,4 +1,4 @@
-//! Plays random histories in which clients repeat their writes at replicas that may know nothing of the earlier attempts.
+//! Property tests on random histories, in which clients retry their writes on replicas that may not have seen the earlier attempts.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -41,7 +41,7 @@ fn requests_in(state: &Siblings) -> Vec<usize> {
     state.versions().iter().map(|version| version.request.0 as usize).collect()
 }
 
-/// Returns the final states of three replicas, and the requests that the client of each request had seen, with its own.
+/// Returns the final states of three replicas and, for each request, the requests that its client had seen, including itself.
 fn play(steps: Vec<(u8, u8, u8)>) -> ([Siblings; 3], Vec<BTreeSet<usize>>) {
     let mut records: [Record; 3] = Default::default();
     let mut requests = Vec::<(Context, u32)>::new();

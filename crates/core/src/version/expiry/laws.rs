@@ -1,4 +1,4 @@
-//! Checks expiry on random histories, in which three replicas write, merge and expire, each whenever it likes.
+//! Property tests of expiry, on random histories in which three replicas write, merge and expire independently.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -107,7 +107,7 @@ fn name(step: u64) -> Bytes {
 }
 
 cartwheel_laws::laws! {
-    fn only_values_whose_time_is_up_change_and_they_keep_their_dots_and_pasts(steps: Steps, now: u8) -> bool {
+    fn only_expired_values_change_and_they_keep_their_dots_and_histories(steps: Steps, now: u8) -> bool {
         let now = WallTime(u64::from(now % 40));
         let state = History::of_plain_values(steps, Policy::KeepSiblings).read(WallTime(0));
         let expected = state.versions().iter().cloned().map(|version| if version.expiry.0 <= now {
@@ -143,16 +143,16 @@ version
         old.merge(&state, Policy::KeepSiblings) == state && (old.digest() == state.digest()) == (old == state)
     }
 
-    fn a_set_keeps_each_element_for_its_time_and_goes_with_its_last_change(steps: Steps) -> bool {
+    fn a_set_keeps_each_element_for_its_ttl_and_expires_with_its_last_change(steps: Steps) -> bool {
         let history = History::of_changes(steps, |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] }));
         let value = MergedValue::of_any(&history.read(history.now));
         let has = |step| {
-            value.iter().any(|it| matches!(it.state(), State::Set(set) if set.elements().any(|it| *it == name(step))))
+            value.iter().any(|value| matches!(value.state(), State::Set(set) if set.elements().any(|element| *element == name(step))))
         };
         history.unexpired().all(has) && !history.read(WallTime(history.now.0 + DATA_TYPE_TTL_US)).is_found()
     }
 
-    /// The first replica renews the counter before each step, whereas the others may find their copies expired.
+    /// The first replica extends the counter's expiry before each step, while the others may find their copies expired.
     fn a_counter_that_is_renewed_in_time_loses_nothing(steps: Steps) -> bool {
         let steps = steps.into_iter().flat_map(|step| [(4, 0, 0), step]).collect();
         let history = History::of_changes(steps, |step| Op::Counter(1 << (2 * step)));
@@ -160,14 +160,14 @@ version
         renewals.map(|step| 1 << (2 * step)).all(|bit| history.sum() & bit != 0)
     }
 
-    fn a_write_without_a_context_takes_no_living_value_along(steps: Steps) -> bool {
+    fn a_write_without_a_context_replaces_no_live_value(steps: Steps) -> bool {
         let blind = steps.into_iter().map(|(choice, at, random)| (if choice % 5 == 3 { 4 } else { choice }, at, random));
         let history = History::of_plain_values(blind.collect(), Policy::KeepSiblings);
         let state = history.read(history.now);
-        history.unexpired().all(|step| state.versions().iter().any(|it| it.value == Value::Data(name(step))))
+        history.unexpired().all(|step| state.versions().iter().any(|version| version.value == Value::Data(name(step))))
     }
 
-    /// Each increment has two bits of its own, so the sum shows how often it counts.
+    /// Each increment has its own two bits, so the sum shows how often it was counted.
     fn a_counter_counts_each_increment_for_its_time_and_none_twice(steps: Steps) -> bool {
         let history = History::of_changes(steps, |step| Op::Counter(1 << (2 * step)));
         let sum = history.sum();
@@ -223,7 +223,7 @@ fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them() {
 
 #[test]
 fn a_delete_outlasts_the_expiry_of_later_changes() {
-    // The second replica gets the first increment, misses the delete and two brief increments, and makes one of its own.
+    // The second replica gets the first increment, misses the delete and two short-lived increments, and makes its own.
     let steps = vec![(4, 0, 0), (1, 1, 0), (3, 0, 0), (4, 0, 0), (4, 0, 0), (0, 0, 0), (4, 1, 0)];
     let history = History::play(steps, Policy::KeepSiblings, |step, _| {
         let change = WriteContent::Changed(Arc::new(Mutation { op: Op::Counter(1 << step), context: None }));

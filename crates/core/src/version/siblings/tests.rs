@@ -71,7 +71,7 @@ fn a_delete_is_a_version_without_a_value() {
 }
 
 #[test]
-fn the_highest_count_of_an_actor_is_found_in_dots_and_in_pasts() {
+fn the_highest_count_of_an_actor_is_found_in_dots_and_in_histories() {
     let first = write(A, 3, 0, &[]);
     let other = write(B, 2, 0, &[]);
     let after = write(B, 3, 0, &[first.dot, other.dot]);
@@ -95,25 +95,25 @@ fn a_digest_depends_on_the_dots_and_nothing_else() {
     others.iter().for_each(|(actor, counter)| assert_ne!(digest(*actor, *counter), digest(A, 1)));
 }
 
-/// It takes less time to compare two states directly than to compute their digests.
+/// `is_same_set` is a faster way to compare digests.
 #[test]
 fn states_are_the_same_set_exactly_if_their_digests_are_equal() {
     let first = write(A, 1, 0, &[]);
     let other = write(B, 1, 0, &[]);
     let delete = Version { value: Value::Tombstone, ..first.clone() };
     let states =
-        [&[][..], &[&first], &[&other], &[&first, &other], &[&delete]].map(|of| state(of.iter().copied()));
-    for (at, one) in states.iter().enumerate() {
-        for (beside, another) in states.iter().enumerate() {
-            assert_eq!(one.is_same_set(another), one.digest() == another.digest(), "{at} and {beside}");
+        [&[][..], &[&first], &[&other], &[&first, &other], &[&delete]].map(|versions| state(versions.iter().copied()));
+    for (i, one) in states.iter().enumerate() {
+        for (j, another) in states.iter().enumerate() {
+            assert_eq!(one.is_same_set(another), one.digest() == another.digest(), "{i} and {j}");
         }
         let copy = Siblings::from_versions(one.versions().to_vec());
-        assert!(one.is_same_set(&copy), "{at}");
+        assert!(one.is_same_set(&copy), "{i}");
     }
 }
 
 #[test]
-fn a_write_replaces_the_versions_in_its_past_and_becomes_a_sibling_of_the_others() {
+fn a_write_replaces_the_versions_in_its_history_and_becomes_a_sibling_of_the_others() {
     let seen = write(A, 1, 0, &[]);
     let unseen = write(B, 1, 0, &[]);
     let before = state([&seen, &unseen]);
@@ -170,7 +170,7 @@ fn existing_siblings_are_reduced_to_the_latest_at_the_next_merge() {
 }
 
 #[test]
-fn pruning_a_state_changes_only_its_pasts() {
+fn pruning_a_state_changes_only_its_histories() {
     let seen: Vec<Dot> = (0..4).map(|sequence| Dot { actor: Actor { sequence, ..A }, counter: 1 }).collect();
     let cut = state([&write(B, 1, 0, &seen), &write(B, 2, 0, &[])]).pruned(2);
     assert_eq!(dots(&cut), [(2, 1), (2, 2)]);

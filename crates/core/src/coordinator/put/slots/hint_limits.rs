@@ -5,7 +5,7 @@ use crate::coordinator::quorum::HomeSet;
 use crate::id::NodeId;
 
 impl Slots {
-    /// Records that `node` has too much work, or too many hints to store another one.
+    /// Records that `node` is overloaded, or has no room for another hint.
     pub fn record_overload(&mut self, node: NodeId) {
         if self.pending_write(node).flatten().is_some()
             || !(self.is_home(node) || self.full_fallbacks.contains(&node))
@@ -15,8 +15,7 @@ impl Slots {
         }
     }
 
-    /// Returns a fallback that must store the write without a hint, because `total` votes are not possible otherwise. It
-    /// has refused the write with a hint, and gets its slot back.
+    /// Returns a fallback that rejected the write with a hint, and must store it without one because `total` votes are otherwise impossible. It gets its slot back.
     pub fn next_without_hint(&mut self, total: u8) -> Option<NodeId> {
         let may_vote = |slot: &&Slot| {
             let is_asked = self.nodes_asked.contains(&(slot.node, slot.home));
@@ -41,7 +40,7 @@ impl Slots {
         None
     }
 
-    /// Returns whether `node` has refused the write. A fallback that had no room for a hint has not.
+    /// Returns whether `node` has rejected the write, and not just its hint.
     pub fn has_refused(&self, node: NodeId) -> bool {
         self.refusals.contains(&node) && !self.full_fallbacks.contains(&node)
     }

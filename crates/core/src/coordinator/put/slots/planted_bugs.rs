@@ -1,11 +1,11 @@
-//! Contains the bodies of the [planted bugs](crate::flaw) in the slots of a put.
+//! The [planted bugs](crate::flaw) in the slots of a put.
 
 use super::Slots;
 use crate::coordinator::quorum::HomeSet;
 use crate::id::NodeId;
 
 impl Slots {
-    /// While a partition is copied, this is true of its new homes.
+    /// Returns whether `node` is a new home of a partition that is being copied.
     pub fn is_in_second_set_only(&self, node: NodeId) -> bool {
         self.slots.iter().any(|slot| slot.home == node && slot.sets == HomeSet::Second)
     }

@@ -6,7 +6,7 @@ use super::{Slot, Slots};
 use crate::id::NodeId;
 
 impl Slots {
-    /// Adds those of `nodes` as fallbacks that this put does not know yet.
+    /// Adds `nodes` as fallbacks, except those that the put already uses or lists.
     pub fn add_fallbacks(&mut self, me: NodeId, nodes: &[NodeId]) {
         for &node in nodes {
             if node != me && !self.is_home(node) && !self.was_asked(node) && !self.fallbacks.contains(&node) {
@@ -15,12 +15,12 @@ impl Slots {
         }
     }
 
-    /// Returns whether so many fallbacks have failed that the order of the preference list is no guide any more.
+    /// Returns whether so many fallbacks have failed that the order of the preference list is no longer useful.
     pub fn has_tried_many(&self) -> bool {
         self.nodes_asked.len() >= 2 * self.slots.len() + 2
     }
 
-    /// Replaces the fallbacks that were not asked yet.
+    /// Replaces the fallbacks that have not been asked yet.
     pub fn set_fallbacks(&mut self, me: NodeId, nodes: &[NodeId]) {
         self.fallbacks.clear();
         self.add_fallbacks(me, nodes);
@@ -31,16 +31,15 @@ impl Slots {
         self.slots.iter().any(|slot| slot.is_settled && slot.voter != Some(slot.home))
     }
 
-    /// Returns the available nodes that could still add a vote, as [`Self::writes_to_send`] does. These are the homes that have
-    /// not voted. For a slot without any vote, they are also the fallbacks that were asked for it, and one more.
+    /// Returns the available nodes that could still add a vote, in the format of [`Self::writes_to_send`]. These are the homes that have not voted and, for a slot without any vote, the fallbacks that were asked for it, plus a new one.
     pub fn writes_to_repeat(
         &mut self,
         me: NodeId,
         suspected: impl Fn(NodeId) -> bool,
     ) -> Vec<(NodeId, Option<NodeId>)> {
         let mut writes = Vec::new();
-        for at in 0..self.slots.len() {
-            let Slot { home, voter, is_settled, .. } = self.slots[at];
+        for index in 0..self.slots.len() {
+            let Slot { home, voter, is_settled, .. } = self.slots[index];
             if voter == Some(home) || !is_settled {
                 continue;
             }
@@ -51,9 +50,9 @@ impl Slots {
                 }
             }
             if voter.is_none() {
-                let further = self.take_fallback(&suspected);
-                self.nodes_asked.extend(further.map(|fallback| (fallback, home)));
-                let fallbacks = self.nodes_asked.iter().filter(|(node, of)| *of == home && *node != home);
+                let another = self.take_fallback(&suspected);
+                self.nodes_asked.extend(another.map(|fallback| (fallback, home)));
+                let fallbacks = self.nodes_asked.iter().filter(|(node, slot_home)| *slot_home == home && *node != home);
                 let available = fallbacks.filter(|(node, _)| *node != me && !suspected(*node));
                 let hint_home = |node| (!self.full_fallbacks.contains(node)).then_some(home);
                 writes.extend(available.map(|(node, _)| (*node, hint_home(node))));
@@ -62,7 +61,7 @@ impl Slots {
         writes
     }
 
-    /// Returns whether a home has no vote and no fallback, while one was used up for a home that has then voted itself.
+    /// Returns whether a home has no vote and no fallback left, while a fallback was spent on a home that later voted itself.
     pub fn has_misplaced_fallback(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
         let is_spare = |&(node, home): &(NodeId, NodeId)| {
             let is_available = !suspected(node) && !self.has_refused(node);
@@ -73,7 +72,7 @@ impl Slots {
             && self.nodes_asked.iter().any(is_spare)
     }
 
-    /// Returns all nodes that have not answered, if those that have would give `total` votes with a slot each.
+    /// Returns the nodes that have not replied, if those that have would give `total` votes when each had its own slot.
     pub fn nodes_to_do_without(&self, total: u8) -> Option<Vec<NodeId>> {
         let votes = |node: &NodeId| self.slots.iter().any(|slot| slot.voter == Some(*node));
         let has_answered = |node: &NodeId| {

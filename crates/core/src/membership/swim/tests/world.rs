@@ -1,4 +1,4 @@
-//! Simulates the network for the tests: a queue of timed events, with latency and loss from one seed.
+//! The simulated network for the tests: a queue of timed events, with latency and loss derived from one seed.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -128,7 +128,7 @@ impl World {
         self.cuts.clear();
     }
 
-    /// This also handles the events at the last instant.
+    /// Runs for `intervals`, including the events at the last instant.
     pub fn run_intervals(&mut self, intervals: u64) {
         for _ in 0..intervals {
             self.run_to(self.now + INTERVAL);
@@ -144,10 +144,10 @@ impl World {
         self.now = end;
     }
 
-    /// Runs until `is` returns `true`, and returns the time. It panics if this takes longer than `bound`.
-    pub fn run_until(&mut self, what: &str, bound: Duration, is: impl Fn(&Self) -> bool) -> Instant {
+    /// Runs until `is_done` returns `true`, and returns the time. Panics if that takes longer than `bound`.
+    pub fn run_until(&mut self, what: &str, bound: Duration, is_done: impl Fn(&Self) -> bool) -> Instant {
         let end = self.now + bound;
-        while !is(self) {
+        while !is_done(self) {
             assert!(self.now < end, "not within {bound:?}: {what}; {:?}", self.log);
             self.run_to(self.now + INTERVAL / 20);
         }
