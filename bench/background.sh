@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Compares p99.9 latency on a stable cluster with that during data transfers: a fourth node joins, loses its disk, and leaves. Takes about eight minutes and needs 8 GB in TMPDIR. Set CARTWHEEL to use another binary.
+# Compares p99.9 latency on a stable cluster with that during data transfers: a fourth node joins, loses its
+# disk, and leaves. Takes about eight minutes and needs 8 GB in TMPDIR. Set CARTWHEEL to use another binary.
 #
 #   bench/background.sh [SECONDS_PER_MEASUREMENT]
 set -euo pipefail

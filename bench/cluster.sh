@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Compares three Cartwheel nodes with three processes that only replicate, on this machine. Both get the same load in turn: first durable puts, then gets. See docs/operate/benchmarks.md for the environment variables.
+# Compares three Cartwheel nodes with three processes that only replicate, on this machine. Both get the same
+# load in turn: first durable puts, then gets. See docs/operate/benchmarks.md for the environment variables.
 #
 #   bench/cluster.sh [--etcd] [OPTION...]      `--etcd` also compares with a three-member etcd; other options go to `cartwheel bench`
 set -euo pipefail

@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Compares the cost of a get, an index query, a listing page and a backup on one node with 0.4 GiB and with 4 GiB, after a restart. Each store is measured twice: normally, and with the CPU count faked as 16. Takes about ten minutes, and needs Linux, `cc`, and 14 GB in TMPDIR. Set CARTWHEEL to use another binary.
+# Compares the cost of a get, an index query, a listing page and a backup on one node with 0.4 GiB and with 4
+# GiB, after a restart. Each store is measured twice: normally, and with the CPU count faked as 16. Takes
+# about ten minutes, and needs Linux, `cc`, and 14 GB in TMPDIR. Set CARTWHEEL to use another binary.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

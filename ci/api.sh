@@ -9,7 +9,8 @@ trap 'rm -rf "$API_JSON"' EXIT
 export API_JSON API_CRATES="cartwheel_app cartwheel_check cartwheel_client cartwheel_core cartwheel_sim"
 
 python3 -B ci/api/test_compare.py
-# Documenting the whole workspace reuses the dependencies that ci/check.sh compiled. The unique flag keeps cargo from skipping a crate.
+# Documenting the whole workspace reuses the dependencies that ci/check.sh compiled. The unique flag keeps
+# cargo from skipping a crate.
 RUSTDOC=$PWD/ci/api/rustdoc.sh RUSTDOCFLAGS="--cfg run_${API_JSON##*.}" \
   cargo doc --quiet --workspace --lib --no-deps --locked --features cartwheel-client/testing
 python3 -B ci/api/compare.py ci/api/released.txt "$API_JSON" "$@"

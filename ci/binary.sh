@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Prints the path of the binary under test: $CARTWHEEL_BINARY if set, or else CI's optimized build, which is rebuilt if needed.
+# Prints the path of the binary under test: $CARTWHEEL_BINARY if set, or else CI's optimized build, which is
+# rebuilt if needed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

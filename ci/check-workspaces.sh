@@ -5,7 +5,8 @@ cd "$(dirname "$0")/.."
 # Nothing here needs optimized code or line tables.
 export CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false
 
-# The fuzz targets are a separate workspace. They are only compiled here, to keep them working; the tests run their corpus. Clippy does not link, so libFuzzer need not be built.
+# The fuzz targets are a separate workspace. They are only compiled here, to keep them working; the tests run
+# their corpus. Clippy does not link, so libFuzzer need not be built.
 (cd fuzz && cargo fmt --check && CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --locked --target-dir "${CARGO_TARGET_DIR:-../target}" -- -D warnings)
 
 # The benchmark is a separate workspace with its own compiler flags (bench/.cargo/config.toml).

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks formatting, lints, documentation and licences. `ci/check-workspaces.sh` covers the separate workspaces.
+# Checks formatting, lints, documentation and licences. `ci/check-workspaces.sh` covers the separate
+# workspaces.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -21,6 +22,7 @@ ci/shared-build.sh
 
 PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin
 command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: ci/tools.sh install"; exit 1; }
-# The dependency graph contains crates for other platforms, which the builds on this machine have not downloaded.
+# The dependency graph contains crates for other platforms, which the builds on this machine have not
+# downloaded.
 cargo fetch --quiet --locked
 cargo deny --offline check bans licenses sources

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Checks that the core and the journal are pure: they are no_std, and use no floats, hash maps, async functions, logging or
-# unsafe code. Then checks the dependencies between the crates.
+# Checks that the core and the journal are pure: they are no_std, and use no floats, hash maps, async
+# functions, logging or unsafe code. Then checks the dependencies between the crates.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -52,7 +52,8 @@ if cargo tree --locked -p cartwheel-sim --edges normal --prefix none | grep -q '
   exit 1
 fi
 
-# The CLI's `simulate`, `operate` and `data` modules may share code only through `common`, except that `operate` may also use `data`.
+# The CLI's `simulate`, `operate` and `data` modules may share code only through `common`, except that
+# `operate` may also use `data`.
 if (cd crates/cartwheel/src && { grep -rnE 'crate::(simulate|operate)' common* data* || grep -rn 'crate::data' common* simulate* ||
   grep -rn 'crate::operate' simulate* || grep -rn 'crate::simulate' operate*; }); then
   echo "a module of the command uses that of another audience (above); move what they share to common"

@@ -5,7 +5,8 @@
 #   ci/dist.sh train           only records the profile, and prints the variables for a build with `--profile dist`, such as maturin's
 #   ci/dist.sh check BINARY    checks that a binary reports this commit, and reproduces the committed digests
 #
-# Needs an llvm-profdata that matches rustc's LLVM version. Training runs three nodes on loopback, on ports around $PORT (23098).
+# Needs an llvm-profdata that matches rustc's LLVM version. Training runs three nodes on loopback, on ports
+# around $PORT (23098).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 mkdir -p "${CARGO_TARGET_DIR:-target}"
@@ -40,7 +41,8 @@ load_a_cluster() { # load_a_cluster DIRECTORY
   done
   pb=pb://127.0.0.1:$((port - 11)),127.0.0.1:$((port - 1)),127.0.0.1:$((port + 9))
   http=http://127.0.0.1:$port,127.0.0.1:$((port + 10)),127.0.0.1:$((port + 20))
-  # Fixed operation counts, unlike durations, give the same mix on every machine. There are enough inserts to flush and compact tables.
+  # Fixed operation counts, unlike durations, give the same mix on every machine. There are enough inserts to
+  # flush and compact tables.
   options=(--records 10000 --warmup 0s --duration 5m --allow-failed 5)
   "$binary" bench "$pb" --workload insert --operations 150000 "${options[@]}"
   "$binary" bench "$pb" --workload a --operations 100000 "${options[@]}"
@@ -61,7 +63,8 @@ train() {
   # Build scripts are instrumented too, and must not add to the profile.
   LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="${RUSTFLAGS-} -Cprofile-generate=$work/raw" cargo build --profile dist --locked
   step "2 of 3: train it on the swarm, and on a cluster under load"
-  # These seeds differ from those in ci/digests.txt, which are used to measure speed. Multiple threads would contend for the counters.
+  # These seeds differ from those in ci/digests.txt, which are used to measure speed. Multiple threads would
+  # contend for the counters.
   local swarm=("$binary" fuzz --threads 1 --shrink 0s)
   "${swarm[@]}" --seeds 1000..1400 >&2
   "${swarm[@]}" --seeds 1000..1050 --data-types >&2

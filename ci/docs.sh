@@ -1,5 +1,8 @@
 #!/usr/bin/env bash
-# Runs the commands in README.md, docs/ and examples/README.md as a reader would type them: page by page, each with its own directory and cluster. If a command's trailing comment starts with JSON or an HTTP status, the output must contain it. If it starts with `fails`, the exit status must be 1. Blocks marked `shell` are not run: they need a different cluster, and are tested separately.
+# Runs the commands in README.md, docs/ and examples/README.md as a reader would type them: page by page, each
+# with its own directory and cluster. If a command's trailing comment starts with JSON or an HTTP status, the
+# output must contain it. If it starts with `fails`, the exit status must be 1. Blocks marked `shell` are not
+# run: they need a different cluster, and are tested separately.
 #
 #   ci/docs.sh [PAGE...]
 #
@@ -11,7 +14,8 @@ cd "$(dirname "$0")/.."
 CARTWHEEL_BINARY=$(ci/binary.sh)
 export CARTWHEEL_BINARY
 
-# Use a new network namespace if possible (only as root), so that all default ports are free. Downloads use the original one through file descriptor 9.
+# Use a new network namespace if possible (only as root), so that all default ports are free. Downloads use
+# the original one through file descriptor 9.
 if [ -z "${DOCS_NETWORK-}" ] && unshare --net ip link set lo up 2>/dev/null; then
   exec 9</proc/self/ns/net
   DOCS_NETWORK='nsenter --net=/proc/self/fd/9' exec unshare --net "$0" "$@"
@@ -64,7 +68,8 @@ cartwheel() {
     timeout 300 cartwheel "$@"
     return
   fi
-  # `dev` runs until the end of the page. If it fails, stop, because later commands could reach someone else's cluster.
+  # `dev` runs until the end of the page. If it fails, stop, because later commands could reach someone else's
+  # cluster.
   env cartwheel "$@" >dev.log 2>&1 &
   until grep -qs ^ready dev.log; do
     kill -0 $! || { printf '\n%s: cartwheel %s\n%s\n\n' "$page" "$*" "$(<dev.log)" >&3; exit 1; }

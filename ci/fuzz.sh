@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Runs many seeds of the scenarios, the general swarm, the swarm with data types, and corpus mutations. Then checks that the swarm finds a planted bug, that the digests match the committed ones, and that no exemption is used much more often.
+# Runs many seeds of the scenarios, the general swarm, the swarm with data types, and corpus mutations. Then
+# checks that the swarm finds a planted bug, that the digests match the committed ones, and that no exemption
+# is used much more often.
 #
 #   ci/fuzz.sh [SEEDS|short]
 set -euo pipefail
@@ -25,7 +27,8 @@ else
   "$cartwheel" fuzz --corpus "$work/corpus" --seeds "$seeds"
   for file in sim-scenarios/{.,claims,faults,judges,membership,museum,real,regressions,studies,workloads}/*.toml; do
     if [[ $file == */lost-disk-says-nothing-too-early.toml ]]; then
-      # No client manages to write here, so only oracles have anything to check, and `fuzz` fails a campaign that checked no guarantee.
+      # No client manages to write here, so only oracles have anything to check, and `fuzz` fails a campaign
+      # that checked no guarantee.
       for seed in 1 2; do "$cartwheel" sim run "$file" --seed $seed; done
     else
       "$cartwheel" fuzz --scenario "$file" --seeds 1..3 --shrink 0s
@@ -41,7 +44,8 @@ else
   cmp "$work/leader-1" "$work/leader-2"
 fi
 
-# The swarm must find a planted bug, and shrink it to a scenario file that fails with the bug and passes without it.
+# The swarm must find a planted bug, and shrink it to a scenario file that fails with the bug and passes
+# without it.
 if "$cartwheel" fuzz --seeds "$seeds" --flaw amnesia-reuses-actor --failures "$work" --shrink 20s --junit "$work/junit.xml"; then
   echo "the planted bug was not found"
   exit 1
@@ -55,10 +59,12 @@ if "$cartwheel" sim run "$shrunk" --flaw amnesia-reuses-actor >"$work/out"; then
 fi
 "$cartwheel" sim run "$shrunk"
 
-# A run depends only on its seed, so the digests must match the committed ones on every machine, with one thread or two. After a protocol or simulator change that affects them, update them with `just digests`.
+# A run depends only on its seed, so the digests must match the committed ones on every machine, with one
+# thread or two. After a protocol or simulator change that affects them, update them with `just digests`.
 "$cartwheel" fuzz --seeds 0..500 --threads "$threads" --digests 2>"$work/sums" | cmp ci/digests.txt - || { cat "$work/sums"; exit 1; }
 
-# A bug can hide behind an exemption, so no exemption's count over these seeds may grow by half unless `just exemptions` has accepted it.
+# A bug can hide behind an exemption, so no exemption's count over these seeds may grow by half unless
+# `just exemptions` has accepted it.
 awk '
   NR == FNR { accepted[$3] = $2; next }
   $1 != "exemption" { next }

@@ -1,12 +1,15 @@
 #!/usr/bin/env bash
-# Mutation testing of the core with cargo-mutants. Each mutant is a small code change that a test should detect.
+# Mutation testing of the core with cargo-mutants. Each mutant is a small code change that a test should
+# detect.
 #
 #   ci/mutants.sh [protocol|claim|again] [OPTIONS OF cargo-mutants, such as --shard 1/10 or -f 'crates/core/src/replica/*.rs']
 #
-# `protocol` (the default) tests quorums, siblings, hints, handoff and reaping. `claim` tests the choice of homes for partitions.
-# `again` retries the mutants that the last run missed, for example after you have written a test for them.
+# `protocol` (the default) tests quorums, siblings, hints, handoff and reaping. `claim` tests the choice of
+# homes for partitions. `again` retries the mutants that the last run missed, for example after you have
+# written a test for them.
 #
-# The test sets run fastest first, each only on the mutants that all earlier sets missed. All mutants are built in the same copy of the tree, so that builds are incremental.
+# The test sets run fastest first, each only on the mutants that all earlier sets missed. All mutants are
+# built in the same copy of the tree, so that builds are incremental.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,7 +18,8 @@ what=protocol
 case ${1:-} in protocol | claim | again) what=$1; shift ;; esac
 
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
-# Non-incremental builds take four times as long. Tests are expected to fail here, so backtraces would only cost time.
+# Non-incremental builds take four times as long. Tests are expected to fail here, so backtraces would only
+# cost time.
 export CARGO_INCREMENTAL=1 RUST_BACKTRACE=0
 work=$CARGO_TARGET_DIR/mutants-of-core
 tree=$work/tree
@@ -64,7 +68,8 @@ pass() { # pass NAME PACKAGE TARGET OPTIONS... -- ARGUMENTS OF ITS TESTS
     --cargo-arg=--package="$package" --cargo-arg="$target" "$@" || status=$?
   # 2: mutants were missed. 3: tests timed out.
   case $status in 0 | 2 | 3) ;; *) exit "$status" ;; esac
-  # cargo-mutants always adds the mutants that omit a struct field, even if they are not selected. Count only those that the earlier sets missed too.
+  # cargo-mutants always adds the mutants that omit a struct field, even if they are not selected. Count only
+  # those that the earlier sets missed too.
   cp "$out/mutants.out/missed.txt" "$work/missed.txt"
   [ -z "$seen" ] || grep -Fxf "$seen" "$out/mutants.out/missed.txt" >"$work/missed.txt" || true
   mv "$work/missed.txt" "$work/left.txt"
@@ -78,7 +83,7 @@ if [ "$what" = claim ]; then
   pass unit cartwheel-core --lib -- -- ring::
 else
   # These tests are slow, and cover other code.
-  slow=(ring::claim membership:: bucket:: anti_entropy::tree coordinator::listings deferred_removes over_all_its_starts)
+  slow=(ring::claim membership:: bucket:: anti_entropy::tree coordinator::listings deferred_removes requests_across_restarts)
   pass unit cartwheel-core --lib "$unoptimised" -- -- "${slow[@]/#/--skip=}"
   pass stories cartwheel-core --test=stories "$unoptimised" -- -- --include-ignored --skip=schedules::
 fi

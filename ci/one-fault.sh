@@ -1,9 +1,12 @@
 #!/usr/bin/env bash
-# Injects 30 faults (pause, kill -9, clock skew) into five real nodes, one at a time, while the Rust and Python clients put and delete. Fails if an acknowledged key is lost or a deleted one reappears. Needs libfaketime.
+# Injects 30 faults (pause, kill -9, clock skew) into five real nodes, one at a time, while the Rust and
+# Python clients put and delete. Fails if an acknowledged key is lost or a deleted one reappears. Needs
+# libfaketime.
 #
 #   ci/one-fault.sh [OLD_BINARY]      starts the nodes on OLD_BINARY, and first does a rolling upgrade under load
 #
-# FAULTS overrides the number of faults, CARTWHEEL_BINARY the build, and PYTHON the interpreter, which needs h11 and urllib3.
+# FAULTS overrides the number of faults, CARTWHEEL_BINARY the build, and PYTHON the interpreter, which needs
+# h11 and urllib3.
 set -euo pipefail
 OLD_BINARY=${1:-${OLD_BINARY:-}}
 OLD_BINARY=${OLD_BINARY:+$(realpath -e "$OLD_BINARY")}

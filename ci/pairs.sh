@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs many seeds of the general swarm. They must pass, reach every protocol state, and combine every pair of features that a real node allows.
+# Runs many seeds of the general swarm. They must pass, reach every protocol state, and combine every pair of
+# features that a real node allows.
 #
 #   ci/pairs.sh SEEDS
 set -euo pipefail

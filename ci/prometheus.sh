@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
-# Checks the Prometheus and Grafana files: each alert fires in its test, Prometheus scrapes three nodes, and each dashboard query returns data. Needs prometheus, promtool, jq and curl, and a binary from `cargo build --release`.
+# Checks the Prometheus and Grafana files: each alert fires in its test, Prometheus scrapes three nodes, and
+# each dashboard query returns data. Needs prometheus, promtool, jq and curl, and a binary from
+# `cargo build --release`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 cartwheel=${CARTWHEEL_BINARY:-${CARGO_TARGET_DIR:-target}/release/cartwheel}

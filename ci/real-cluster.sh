@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Runs scenarios on real nodes, with the simulator's clients and checker: kill -9, partitions and bad links in network
-# namespaces, full disks, wrong clocks, and a rolling upgrade.
+# Runs scenarios on real nodes, with the simulator's clients and checker: kill -9, partitions and bad links in
+# network namespaces, full disks, wrong clocks, and a rolling upgrade.
 #
 #   ci/real-cluster.sh [short|whole] [BINARY TO UPGRADE FROM]
 #
-# `short` (the default) takes about three minutes, and `whole` about eleven. Fails without root, iproute2 and libfaketime, because `cartwheel real` itself would just skip the faults that need them.
+# `short` (the default) takes about three minutes, and `whole` about eleven. Fails without root, iproute2 and
+# libfaketime, because `cartwheel real` itself would just skip the faults that need them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -35,8 +35,8 @@ for edit in 's/^settle/setle/' 's/"500us"/"-500us"/' 's/^n = 3/n = 6/' 's/^loss 
   cat "$work/err"
 done
 
-# `replay` must stop a run and show its state. Recording must not change the run. Unknown nodes, keys and times must give one
-# line on standard error.
+# `replay` must stop a run and show its state. Recording must not change the run. Unknown nodes, keys and
+# times must give one line on standard error.
 lost=sim-scenarios/museum/amnesia-reuses-actor.toml
 expect 0 "$cartwheel" replay "$lost" --flaw amnesia-reuses-actor --until 4.0025s --key cart-0
 grep -q 'holds     w4' "$work/out" || { echo "the moment is not shown"; cat "$work/out"; exit 1; }

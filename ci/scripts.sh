@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks all Python and JavaScript: lints, types, the wheel and its tests, and the pages in a browser. Also lints the GitHub workflows.
+# Checks all Python and JavaScript: lints, types, the wheel and its tests, and the pages in a browser. Also
+# lints the GitHub workflows.
 #
 #   ci/scripts.sh [ray]      `ray` installs Ray under target/, and also compares a sweep on a local Ray with one in a single process
 set -euo pipefail

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs the tests that take minutes, or need more than Rust and a C compiler. Installs nothing, and fails immediately if a tool is missing.
+# Runs the tests that take minutes, or need more than Rust and a C compiler. Installs nothing, and fails
+# immediately if a tool is missing.
 #
 #   ci/second-tier.sh             everything
 #   ci/second-tier.sh rust        only the tests that `cargo test` ignores. These need strace, libfaketime and user namespaces
@@ -29,7 +30,8 @@ if [ "$part" != libraries ]; then
 fi
 
 [ "$part" != processes ] || exit 0
-# Rebuild the other test binaries with optimization, but only those that have ignored tests. `just ci-full` runs `examples`.
+# Rebuild the other test binaries with optimization, but only those that have ignored tests. `just ci-full`
+# runs `examples`.
 programs=$(ci/test.sh --color never --test '*' -- --ignored --list 2>&1 | awk '
   $1 == "Running" { name = $NF; gsub(/.*\/|-.*/, "", name) }
   /: test$/ && name !~ /^(commands|real|examples)$/ && !seen[name]++ { print "--test=" name }')

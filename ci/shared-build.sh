@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Fails if the tests enable features that make cargo recompile one of the binary's dependencies, and everything that depends on it.
+# Fails if the tests enable features that make cargo recompile one of the binary's dependencies, and
+# everything that depends on it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs the README's test command, which is the first tier of tests. A hung test binary is killed after 15 minutes, by which time it has printed the test's name. Set `TEST_TIME_LIMIT=1h` for a long campaign.
+# Runs the README's test command, which is the first tier of tests. A hung test binary is killed after 15
+# minutes, by which time it has printed the test's name. Set `TEST_TIME_LIMIT=1h` for a long campaign.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

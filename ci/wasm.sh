@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Checks that runs do not depend on the word size, by comparing the digests of the swarm's first seeds natively and on wasm32. Needs Node. If Rust lacks the target, micromamba installs a toolchain that has it.
+# Checks that runs do not depend on the word size, by comparing the digests of the swarm's first seeds
+# natively and on wasm32. Needs Node. If Rust lacks the target, micromamba installs a toolchain that has it.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 seeds=${1:-200}

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Creates the bucket types and users that the clients' published test suites expect. ADMIN is a command that takes riak-admin's arguments.
+# Creates the bucket types and users that the clients' published test suites expect. ADMIN is a command that
+# takes riak-admin's arguments.
 #
 #   prepare.sh types | security | no-riak
 set -eu

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the unmodified suites of `basho/riak-go-client` and `basho/riak-nodejs-client` against a running cluster. No package registry
-# has them, so the variables below must point to checkouts.
+# Runs the unmodified suites of `basho/riak-go-client` and `basho/riak-nodejs-client` against a running
+# cluster. No package registry has them, so the variables below must point to checkouts.
 #
 #   published.sh go|node unit|plain|wide|security
 #
@@ -10,8 +10,8 @@
 # TEST_CA             the certificates that both expect at tools/test-ca, for their unit tests and for `security`
 # TOOLS               a directory for temporary files
 #
-# `plain` needs three nodes with N = 3, and `wide` a cluster with N = 4, for tests that set an `n_val` of 4. `security` needs users and
-# TLS, and a node named riak-test. The node listens on RIAK_HOST and RIAK_PORT.
+# `plain` needs three nodes with N = 3, and `wide` a cluster with N = 4, for tests that set an `n_val` of 4.
+# `security` needs users and TLS, and a node named riak-test. The node listens on RIAK_HOST and RIAK_PORT.
 set -euo pipefail
 
 # Copies a checkout, and adds the certificates.
@@ -40,7 +40,8 @@ go_suite() {
   security) run=WithSecurity ;;
   plain)
     tags=integration
-    # Skipped: MapReduce and search; an `n_val` above the cluster's N (9 on a bucket; `wide` covers 4 on a bucket type); and a connection attempt that must time out, which depends on the network.
+    # Skipped: MapReduce and search; an `n_val` above the cluster's N (9 on a bucket; `wide` covers 4 on a
+    # bucket type); and a connection attempt that must time out, which depends on the network.
     run="^($(go test -vet=off -tags integration -list '^(Test|Example)' . | grep -E '^(Test|Example)' |
       grep -vE 'MapReduce|Yokozuna|^TestSetAndResetBucket(Type)?Properties$|^TestConnectionTimeout$' | paste -sd'|'))\$"
     ;;
@@ -55,7 +56,8 @@ go_suite() {
 node_suite() {
   local into=$TOOLS/riak-nodejs-client suite pick=(-g .)
   copy "$RIAK_NODEJS_CLIENT" "$into"
-  # The dependencies come from the published package, as do the .proto files, which are a submodule in the checkout.
+  # The dependencies come from the published package, as do the .proto files, which are a submodule in the
+  # checkout.
   ln -sfn "$TOOLS/node/node_modules" "$into/node_modules"
   [ -f "$into/lib/protobuf/riak_pb/src/riak.proto" ] ||
     cp -r "$TOOLS/node/node_modules/basho-riak-client/lib/protobuf/riak_pb" "$into/lib/protobuf/"
@@ -68,7 +70,9 @@ node_suite() {
   security) suite='test/security/*.js' ;;
   plain)
     suite='test/integration/{*.js,core/*.js,crdt/*.js,kv/*.js}'
-    # Skipped: MapReduce, search and time series; an `n_val` above the cluster's N (see `wide`); a connection attempt that must time out; and two tests that run their own server, whose shutdown newer versions of Node.js do not detect.
+    # Skipped: MapReduce, search and time series; an `n_val` above the cluster's N (see `wide`); a connection
+    # attempt that must time out; and two tests that run their own server, whose shutdown newer versions of
+    # Node.js do not detect.
     pick=(-i -g 'should-store-for-non-default|emits-on-connect-timeout|emits-on-(failed|successful)-healthcheck')
     ;;
   esac

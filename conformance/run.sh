@@ -1,11 +1,15 @@
 #!/usr/bin/env bash
-# Tests a three-node cluster with Riak's public Python and Node.js clients. The suites in this directory cover protocol buffers, HTTP and TLS. The published suites of the Python client and no-riak run too, as do those of the Go client and basho-riak-client if RIAK_GOPATH and RIAK_NODEJS_CLIENT point to checkouts (see published.sh).
+# Tests a three-node cluster with Riak's public Python and Node.js clients. The suites in this directory cover
+# protocol buffers, HTTP and TLS. The published suites of the Python client and no-riak run too, as do those
+# of the Go client and basho-riak-client if RIAK_GOPATH and RIAK_NODEJS_CLIENT point to checkouts (see
+# published.sh).
 #
 #   conformance/run.sh [FEATURE]     runs only the tests whose names contain FEATURE
 #
 # Set CARTWHEEL to the binary to test. By default, the script builds it.
 #
-# Needs Python 3.10 or later with venv, and Node.js 18 or later with npm, and downloads the clients. If either is missing, the other suites still run, and the script then fails.
+# Needs Python 3.10 or later with venv, and Node.js 18 or later with npm, and downloads the clients. If either
+# is missing, the other suites still run, and the script then fails.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 only=${1:-}
@@ -127,7 +131,8 @@ python_suite "the Python client's own suite, protocol buffers" conformance.py pb
 python_suite "the Python client's own suite, HTTP" conformance.py http
 stop
 
-# This suite connects to 127.0.0.1:8087. Tests of MapReduce, search, TLS without forward secrecy, and the client's connection pool are skipped.
+# This suite connects to 127.0.0.1:8087. Tests of MapReduce, search, TLS without forward secrecy, and the
+# client's connection pool are skipped.
 if [ -n "$node" ]; then
   start no-riak 8098
   ADMIN="$cartwheel admin" conformance/prepare.sh no-riak >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Creates the bucket types for the suites in this directory. ADMIN is a command that takes riak-admin's arguments.
+# Creates the bucket types for the suites in this directory. ADMIN is a command that takes riak-admin's
+# arguments.
 set -eu
 make() {
   $ADMIN bucket-type create "$1" "$2" && $ADMIN bucket-type activate "$1"

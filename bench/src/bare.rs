@@ -1,4 +1,5 @@
-//! The bare event loop: a heap, a ChaCha8 stream, and messages. This is a lower bound for the cost of any simulator.
+//! The bare event loop: a heap, a ChaCha8 stream, and messages. This is a lower bound for the cost of any
+//! simulator.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

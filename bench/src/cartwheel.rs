@@ -1,6 +1,8 @@
-//! Cartwheel's simulator with the full protocol, every oracle and the trace digest, as in `cartwheel sim run`. Oracles and the digest cannot be disabled, so there is no variant without them.
+//! Cartwheel's simulator with the full protocol, every oracle and the trace digest, as in
+//! `cartwheel sim run`. Oracles and the digest cannot be disabled, so there is no variant without them.
 //!
-//! Clients read and write carts, with no faults. Message counts include gossip, SWIM and anti-entropy. Event counts also include disk requests, syncs, timers and clients.
+//! Clients read and write carts, with no faults. Message counts include gossip, SWIM and anti-entropy. Event
+//! counts also include disk requests, syncs, timers and clients.
 
 use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
 use cartwheel_sim::{Report, ScenarioFile};
@@ -21,12 +23,14 @@ pub struct World {
 }
 
 impl World {
-    /// Creates a world in which clients read and write for `seconds` of simulated time, with a mean think time of 50 ms.
+    /// Creates a world in which clients read and write for `seconds` of simulated time, with a mean think
+    /// time of 50 ms.
     pub fn steady(size: ClusterSize, seconds: u64, seed: u64) -> Self {
         Self::new(scenario(size, Span::from_ms(seconds * 1_000)), seed)
     }
 
-    /// Creates a world with exactly `requests` requests, half gets and half puts. Each client visits a cart every 50 ms.
+    /// Creates a world with exactly `requests` requests, half gets and half puts. Each client visits a cart
+    /// every 50 ms.
     pub fn of_requests(size: ClusterSize, requests: u64, seed: u64) -> Self {
         let nodes = size.nodes as u64;
         let clients = size.clients as u64;

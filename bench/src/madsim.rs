@@ -1,4 +1,5 @@
-//! The workload on madsim: one node with one `Endpoint` per host, and madsim's default latencies of 1 to 10 ms.
+//! The workload on madsim: one node with one `Endpoint` per host, and madsim's default latencies of 1 to 10
+//! ms.
 //!
 //! Messages are sent as values rather than bytes, which is the cheapest way that an endpoint offers.
 

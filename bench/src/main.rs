@@ -1,9 +1,13 @@
-//! Compares the speed of the simulator with the bare event loop, madsim and turmoil: `just bench`. `docs/design/simulator-speed.md` explains the results.
+//! Compares the speed of the simulator with the bare event loop, madsim and turmoil: `just bench`.
+//! `docs/design/simulator-speed.md` explains the results.
 //!
-//! The simulators' rounds are interleaved, so that noise from other programs affects all of them alike. Only ratios within one run are meaningful.
+//! The simulators' rounds are interleaved, so that noise from other programs affects all of them alike. Only
+//! ratios within one run are meaningful.
 
 #[cfg(not(madsim))]
-compile_error!("madsim requires `--cfg madsim`: build inside bench/, and without RUSTFLAGS in the environment");
+compile_error!(
+    "madsim requires `--cfg madsim`: build inside bench/, and without RUSTFLAGS in the environment"
+);
 
 mod bare;
 mod cartwheel;

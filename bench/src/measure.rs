@@ -1,4 +1,5 @@
-//! CPU time and wall time of a run. CPU time covers the whole process, and is less affected by other programs than wall time.
+//! CPU time and wall time of a run. CPU time covers the whole process, and is less affected by other programs
+//! than wall time.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ pub struct ElapsedTime {
     pub wall: Duration,
 }
 
-/// Measures `work` on a new thread. madsim can run only one simulation per thread, and the others get the same treatment for fairness.
+/// Measures `work` on a new thread. madsim can run only one simulation per thread, and the others get the
+/// same treatment for fairness.
 pub fn measure<T: Send>(work: impl FnOnce() -> T + Send) -> (T, ElapsedTime) {
     let cpu = now(ClockId::ProcessCPUTime);
     let wall = now(ClockId::Monotonic);

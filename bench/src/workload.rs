@@ -1,6 +1,8 @@
 //! The workload for the bare loop, madsim and turmoil: just the six messages of a write to three replicas.
 //!
-//! A client sends a request to a node, which sends the write to the next two nodes. Both reply, the node responds, and the client immediately sends its next request to the next node. No node decides, stores or checks anything, so only the simulator's cost is measured.
+//! A client sends a request to a node, which sends the write to the next two nodes. Both reply, the node
+//! responds, and the client immediately sends its next request to the next node. No node decides, stores or
+//! checks anything, so only the simulator's cost is measured.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

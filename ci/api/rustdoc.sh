@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# A rustdoc wrapper that writes JSON for the crates in $API_CRATES to $API_JSON. Only rustdoc gets RUSTC_BOOTSTRAP, because build scripts watch it, and cargo would recompile their crates.
+# A rustdoc wrapper that writes JSON for the crates in $API_CRATES to $API_JSON. Only rustdoc gets
+# RUSTC_BOOTSTRAP, because build scripts watch it, and cargo would recompile their crates.
 set -euo pipefail
 [[ " $API_CRATES " == *" ${CARGO_CRATE_NAME-} "* ]] || exit 0
 arguments=()

@@ -1,4 +1,5 @@
-// Measures how quickly the explorer shows the outcome of a changed run, and how long a page with 200,000 events takes to draw.
+// Measures how quickly the explorer shows the outcome of a changed run, and how long a page with 200,000
+// events takes to draw.
 
 import { writeFileSync } from "node:fs";
 import { cartwheel, close, explore, open, press, textOf, waitFor, work } from "./browser.mjs";

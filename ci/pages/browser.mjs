@@ -1,4 +1,5 @@
-// Helpers that start `cartwheel` and a headless Chromium for the page tests, the benchmark and the screenshots.
+// Helpers that start `cartwheel` and a headless Chromium for the page tests, the benchmark and the
+// screenshots.
 
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";

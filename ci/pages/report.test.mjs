@@ -1,4 +1,5 @@
-// Tests the report page and the explorer in a browser. Set SCREENSHOTS=DIR to save a screenshot of each layout there.
+// Tests the report page and the explorer in a browser. Set SCREENSHOTS=DIR to save a screenshot of each
+// layout there.
 
 import assert from "node:assert/strict";
 import { readFileSync, statSync, writeFileSync } from "node:fs";

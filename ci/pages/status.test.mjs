@@ -1,4 +1,5 @@
-// Tests the status page of a real cluster in a browser. Set SCREENSHOTS=DIR to save a screenshot of each layout there.
+// Tests the status page of a real cluster in a browser. Set SCREENSHOTS=DIR to save a screenshot of each
+// layout there.
 
 import assert from "node:assert/strict";
 import { after, test } from "node:test";

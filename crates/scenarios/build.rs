@@ -1,4 +1,5 @@
-//! Embeds the files in `sim-scenarios` in the crate. The directory is a symlink, so that the package includes the scenarios.
+//! Embeds the files in `sim-scenarios` in the crate. The directory is a symlink, so that the package includes
+//! the scenarios.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};

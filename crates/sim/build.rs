@@ -45,9 +45,11 @@ fn commit_from_git() -> Option<String> {
         Err(error) => return warn_in_checkout(&error.to_string()),
     };
     let text = String::from_utf8_lossy(&output.stdout);
-    // With another prefix, the sources are a part of a foreign repository, whose commits say nothing about them.
+    // With another prefix, the sources are a part of a foreign repository, whose commits say nothing about
+    // them.
     let ["crates/sim/", log, commit] = text.lines().collect::<Vec<_>>()[..] else { return None };
-    // Git adds a line to this log whenever HEAD changes. If the file is missing, cargo would run this script at every build.
+    // Git adds a line to this log whenever HEAD changes. If the file is missing, cargo would run this script
+    // at every build.
     if Path::new(log).exists() {
         println!("cargo::rerun-if-changed={log}");
     }

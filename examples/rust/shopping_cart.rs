@@ -37,7 +37,8 @@ async fn with_siblings(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
     let on_laptop = laptop.get("alice").await?;
     show("both devices see", &on_phone)?;
 
-    // Concurrently, the phone adds eggs, and the laptop removes the milk and adds tea. Each write replaces what its device has read, and neither device has seen the other's write.
+    // Concurrently, the phone adds eggs, and the laptop removes the milk and adds tea. Each write replaces
+    // what its device has read, and neither device has seen the other's write.
     let mut cart = merged(&on_phone)?;
     cart.insert("eggs".to_owned());
     write(phone, &cart, on_phone.context).await?;
@@ -50,7 +51,9 @@ async fn with_siblings(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
     let conflict = phone.get("alice").await?;
     show("siblings", &conflict)?;
 
-    // The next reader merges the siblings and replaces them with a single cart. Added items are never lost, but removed items can come back: a union of carts has no record that the milk was removed. The set data type does; see --set.
+    // The next reader merges the siblings and replaces them with a single cart. Added items are never lost,
+    // but removed items can come back: a union of carts has no record that the milk was removed. The set data
+    // type does; see --set.
     write(phone, &merged(&conflict)?, conflict.context).await?;
     show("merged", &laptop.get("alice").await?)
 }

@@ -1,6 +1,8 @@
 //! Runs each seed in a separate process.
 //!
-//! A separate thread is not enough. tokio's `select!` starts with a random branch, and seeds each thread's generator from a process-wide counter, so a seed's second run in one process would differ from its first. A process also contains failures such as an abort.
+//! A separate thread is not enough. tokio's `select!` starts with a random branch, and seeds each thread's
+//! generator from a process-wide counter, so a seed's second run in one process would differ from its first.
+//! A process also contains failures such as an abort.
 
 use std::io;
 use std::process::Command;

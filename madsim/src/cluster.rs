@@ -1,4 +1,5 @@
-//! The simulated cluster. Each node is a madsim machine that runs the same code as `cartwheel serve`, with its own data directory that survives restarts.
+//! The simulated cluster. Each node is a madsim machine that runs the same code as `cartwheel serve`, with
+//! its own data directory that survives restarts.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -35,7 +36,8 @@ pub struct Cluster {
     latency: std::ops::Range<Duration>,
 }
 
-/// Creates a directory for all nodes' data. The files are real and are synced, so it uses tmpfs if possible, where syncs are free.
+/// Creates a directory for all nodes' data. The files are real and are synced, so it uses tmpfs if possible,
+/// where syncs are free.
 ///
 /// Call this outside the simulation: inside it, two processes would choose the same name.
 pub fn data() -> TempDir {

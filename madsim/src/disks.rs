@@ -1,4 +1,5 @@
-//! Reads the stopped nodes' data directories at the end of a run. Reading through a client instead would let one replica's response hide another's errors.
+//! Reads the stopped nodes' data directories at the end of a run. Reading through a client instead would let
+//! one replica's response hide another's errors.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -1,4 +1,5 @@
-//! The final checks: after the faults, the cluster must settle without help, work as well as before, and have lost nothing.
+//! The final checks: after the faults, the cluster must settle without help, work as well as before, and have
+//! lost nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,7 +45,8 @@ impl Inspector {
         Ok(reports)
     }
 
-    /// Waits until no work is in progress, and all replicas of each partition have the same number of records and bytes. On timeout, the error says what is still wrong.
+    /// Waits until no work is in progress, and all replicas of each partition have the same number of records
+    /// and bytes. On timeout, the error says what is still wrong.
     pub async fn wait_until_settled(&mut self) -> Result<(), String> {
         let began = madsim::time::Instant::now();
         loop {
@@ -107,9 +109,11 @@ fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
     }
 }
 
-/// Checks that the cluster is healthy: each request succeeds on the first node asked, and no node acts as a fallback.
+/// Checks that the cluster is healthy: each request succeeds on the first node asked, and no node acts as a
+/// fallback.
 ///
-/// The cluster gets a few rounds to recover, because a connection that stalled during a partition is only detected when a message on it gets no reply.
+/// The cluster gets a few rounds to recover, because a connection that stalled during a partition is only
+/// detected when a message on it gets no reply.
 pub async fn check_healthy(
     inspector: &mut Inspector,
     shop: &Shop,

@@ -1,4 +1,5 @@
-//! An HTTP client on a simulated socket. It keeps its connection open between requests, and reconnects after a failure.
+//! An HTTP client on a simulated socket. It keeps its connection open between requests, and reconnects after
+//! a failure.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -37,7 +38,8 @@ impl Reply {
     }
 
     pub fn digest(&self) -> u64 {
-        let [vclock, kind] = ["x-riak-vclock", "content-type"].map(|name| self.header(name).unwrap_or_default());
+        let [vclock, kind] =
+            ["x-riak-vclock", "content-type"].map(|name| self.header(name).unwrap_or_default());
         xxh3_64(format!("{} {vclock} {kind} {}", self.status(), self.body()).as_bytes())
     }
 
@@ -62,7 +64,8 @@ impl Client {
         Self { to, open: None }
     }
 
-    /// Sends a request, and waits for the whole response. After an error, the next request opens a new connection.
+    /// Sends a request, and waits for the whole response. After an error, the next request opens a new
+    /// connection.
     pub async fn send(
         &mut self,
         method: &str,

@@ -13,13 +13,15 @@ use cartwheel_madsim::run::{Outcome, run};
 use cartwheel_node::PlantedBug;
 use clap::Parser;
 
-/// Test the full node on simulated machines, with madsim. Exit status: 0 if all seeds pass, 1 if a seed fails or runs differently the second time.
+/// Test the full node on simulated machines, with madsim. Exit status: 0 if all seeds pass, 1 if a seed fails
+/// or runs differently the second time.
 #[derive(Parser)]
 struct Options {
     /// The seeds to run: FROM..TO (excluding TO), or a count starting at 0.
     #[arg(long, default_value = "0..200", value_parser = seeds)]
     seeds: Range<u64>,
-    /// Run every seed that is a multiple of this number twice, and check that both runs are identical. 0 disables this.
+    /// Run every seed that is a multiple of this number twice, and check that both runs are identical. 0
+    /// disables this.
     #[arg(long, default_value_t = 10)]
     twice: u64,
     /// The number of seeds to run at the same time.

@@ -1,4 +1,5 @@
-//! The plan of a run, derived from its seed: cluster size, network latency, number of clients, load duration, and faults.
+//! The plan of a run, derived from its seed: cluster size, network latency, number of clients, load duration,
+//! and faults.
 
 use std::fmt;
 use std::ops::Range;

@@ -1,4 +1,5 @@
-//! Randomness for a run's plan and its clients' decisions. It depends only on the seed, not on madsim's generator, so changing the node's code does not change the plan.
+//! Randomness for a run's plan and its clients' decisions. It depends only on the seed, not on madsim's
+//! generator, so changing the node's code does not change the plan.
 
 use std::ops::Range;
 use std::time::Duration;

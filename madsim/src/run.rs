@@ -37,7 +37,8 @@ impl Outcome {
     }
 }
 
-/// Runs `seed`, with the planted bug `sabotage` if given. Call this only once per process: see [`apart`](crate::apart).
+/// Runs `seed`, with the planted bug `sabotage` if given. Call this only once per process: see
+/// [`apart`](crate::apart).
 pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> Outcome {
     let data = data();
     let directory = data.path().to_owned();
@@ -45,7 +46,8 @@ pub fn run(seed: u64, sabotage: Option<PlantedBug>) -> Outcome {
         let mut config = madsim::Config::default();
         config.net.send_latency = Plan::of(seed).latency;
         let mut runtime = Runtime::with_seed_and_config(seed, config);
-        // The storage engine flushes and compacts on its own threads. That work is not observable, and nothing waits for it.
+        // The storage engine flushes and compacts on its own threads. That work is not observable, and
+        // nothing waits for it.
         runtime.set_allow_system_thread(true);
         runtime.set_time_limit(LIMIT);
         runtime.block_on(simulate(Plan::of(seed), sabotage, &directory))
@@ -95,7 +97,8 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
             .for_each(|example| trace.add_problem(format_args!("{guarantee}: {example}")));
     }
     let packets = NetSim::current().stat().msg_count;
-    // Exposes any difference between two runs: consuming one random number more or fewer, for a packet or for task scheduling, changes this value.
+    // Exposes any difference between two runs: consuming one random number more or fewer, for a packet or for
+    // task scheduling, changes this value.
     let luck: u64 = madsim::rand::thread_rng().gen_range(0..=u64::MAX);
     trace.log(format_args!("{packets} packets; luck {luck:016x}"));
     let told = trace.told().clone();
@@ -120,7 +123,8 @@ async fn inject_faults(cluster: &mut Cluster, plan: &Plan) {
     tokio::time::sleep(plan.load.saturating_sub(now)).await;
 }
 
-/// Checks the cluster after the faults. This runs on the clients' machine, because the simulation's main machine has no address.
+/// Checks the cluster after the faults. This runs on the clients' machine, because the simulation's main
+/// machine has no address.
 async fn end(
     mut cluster: Cluster,
     shop: Arc<Shop>,
@@ -140,9 +144,9 @@ async fn end(
 fn report_violations(trace: &Trace, verdict: &Verdict) {
     let Verdict { lost, diverged, resurrected, false_siblings, refused_but_done, .. } = verdict;
     lost.iter().for_each(|lost| trace.add_problem(&lost.why));
-    diverged
-        .iter()
-        .for_each(|cart| trace.add_problem(format_args!("the replicas of {} differ: {:?}", cart.key, cart.copies)));
+    diverged.iter().for_each(|cart| {
+        trace.add_problem(format_args!("the replicas of {} differ: {:?}", cart.key, cart.copies))
+    });
     [resurrected, false_siblings, refused_but_done]
         .into_iter()
         .flatten()

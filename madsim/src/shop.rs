@@ -40,7 +40,8 @@ fn path(cart: &str) -> String {
     format!("/buckets/{BUCKET}/keys/{cart}")
 }
 
-/// Parses a cart's value, or returns `None` if it does not belong to this cart. Each item is the ID of the write that added it, and the last one is the write that stored this value.
+/// Parses a cart's value, or returns `None` if it does not belong to this cart. Each item is the ID of the
+/// write that added it, and the last one is the write that stored this value.
 pub fn items(cart: &str, value: &str) -> Option<Vec<u64>> {
     let items: Option<Vec<u64>> =
         value.strip_prefix(cart)?.strip_prefix(':')?.split(',').map(|item| item.parse().ok()).collect();
@@ -159,7 +160,8 @@ impl Shop {
         }
     }
 
-    /// Reads a cart at `node`, adds one item, and writes it back. Returns `true` if both requests succeeded. Each request tries at most `attempts` nodes.
+    /// Reads a cart at `node`, adds one item, and writes it back. Returns `true` if both requests succeeded.
+    /// Each request tries at most `attempts` nodes.
     pub async fn add(&self, shopper: &mut Shopper, node: usize, cart: &str, attempts: usize) -> bool {
         let Some((shown, versions, read)) = self.read(shopper, node, cart, attempts).await else {
             return false;
@@ -197,8 +199,8 @@ impl Shop {
         written.is_some()
     }
 
-    /// Sends a request to `first`, and then to the nodes after it, until one succeeds. Returns the response, and all
-    /// attempts.
+    /// Sends a request to `first`, and then to the nodes after it, until one succeeds. Returns the response,
+    /// and all attempts.
     async fn ask(
         &self,
         shopper: &mut Shopper,

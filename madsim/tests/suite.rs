@@ -30,7 +30,8 @@ fn digests_are_reproducible_and_differ_between_seeds() {
     assert_eq!(digests.len(), 4, "{once}");
 }
 
-/// Returns a range of seeds that finds the planted bug, and the messages that may report it. These seeds pass without the bug: CI runs all seeds up to 200.
+/// Returns a range of seeds that finds the planted bug, and the messages that may report it. These seeds pass
+/// without the bug: CI runs all seeds up to 200.
 fn found(sabotage: PlantedBug) -> (&'static str, &'static [&'static str]) {
     match sabotage {
         PlantedBug::LoneFrameUnflushed => ("0..3", &["a healthy cluster"]),

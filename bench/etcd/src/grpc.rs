@@ -1,4 +1,6 @@
-//! Sans-IO unary gRPC calls. `h2` speaks HTTP/2 to an in-memory pipe, and the load generator's event loop moves bytes between that pipe and the socket, so there is no runtime or extra thread between the generator and the server.
+//! Sans-IO unary gRPC calls. `h2` speaks HTTP/2 to an in-memory pipe, and the load generator's event loop
+//! moves bytes between that pipe and the socket, so there is no runtime or extra thread between the generator
+//! and the server.
 
 use std::collections::VecDeque;
 use std::error::Error;
@@ -47,7 +49,8 @@ impl Channel {
     pub fn exchange(&mut self, incoming: &mut BytesMut, outgoing: &mut BytesMut) -> Result<(), String> {
         poll_once(self.pipe.write_all_buf(incoming));
         if let Some(end) = poll_once(&mut self.connection) {
-            return Err(end.map_or_else(|error| error.to_string(), |()| "the server closed the connection".to_owned()));
+            return Err(end
+                .map_or_else(|error| error.to_string(), |()| "the server closed the connection".to_owned()));
         }
         while let Some(Ok(1..)) = poll_once(self.pipe.read_buf(outgoing)) {}
         Ok(())

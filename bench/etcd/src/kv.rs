@@ -1,4 +1,6 @@
-//! Translates the load generator's requests into calls to etcd's `KV` service. The messages declare only the fields of etcd's `rpc.proto` that the load needs. All others keep their defaults, so reads are linearizable.
+//! Translates the load generator's requests into calls to etcd's `KV` service. The messages declare only the
+//! fields of etcd's `rpc.proto` that the load needs. All others keep their defaults, so reads are
+//! linearizable.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,5 @@
-//! The equivalent of `cartwheel bench --compare` with etcd as the second cluster. `bench/cluster.sh` starts both clusters.
+//! The equivalent of `cartwheel bench --compare` with etcd as the second cluster. `bench/cluster.sh` starts
+//! both clusters.
 
 mod grpc;
 mod kv;

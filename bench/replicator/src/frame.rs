@@ -1,4 +1,5 @@
-//! Framing for messages between the processes. A message consists of the length of the rest (`u32`), its kind (`u8`), the request ID (`u64`), the key length (`u16`), the key, and the value.
+//! Framing for messages between the processes. A message consists of the length of the rest (`u32`), its kind
+//! (`u8`), the request ID (`u64`), the key length (`u16`), the key, and the value.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

@@ -24,7 +24,8 @@ struct SharedBatch {
 pub struct Log(Arc<SharedBatch>);
 
 impl Log {
-    /// Starts the thread that writes the log. After each sync, it sends the requests that are now durable to `synced`.
+    /// Starts the thread that writes the log. After each sync, it sends the requests that are now durable to
+    /// `synced`.
     pub fn start(file: File, synced: UnboundedSender<Vec<Waiter>>) -> Self {
         let shared = Arc::new(SharedBatch::default());
         let writer = Arc::clone(&shared);

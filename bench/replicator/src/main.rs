@@ -1,12 +1,13 @@
-//! The bare replicator shows the minimum cost of replication. It has no versions, hints, timeouts or retries, and
-//! stores values in a map.
+//! The bare replicator shows the minimum cost of replication. It has no versions, hints, timeouts or retries,
+//! and stores values in a map.
 //!
-//! There are three processes. The process that receives a put stores it, logs it and sends it to the other two, which
-//! store and log it too. The client gets its response as soon as two copies exist; if the processes have a log, both
-//! must be durable. For a get, the process asks the other two for their copies, and needs one of them in addition to
-//! its own.
+//! There are three processes. The process that receives a put stores it, logs it and sends it to the other
+//! two, which store and log it too. The client gets its response as soon as two copies exist; if the
+//! processes have a log, both must be durable. For a get, the process asks the other two for their copies,
+//! and needs one of them in addition to its own.
 //!
-//! Clients speak Riak's Protocol Buffers API, as they do to Cartwheel, so `bench/cluster.sh` can give both the same load.
+//! Clients speak Riak's Protocol Buffers API, as they do to Cartwheel, so `bench/cluster.sh` can give both
+//! the same load.
 
 mod frame;
 mod log;
@@ -27,7 +28,8 @@ use tokio::task::{LocalSet, spawn_local};
 use self::log::Log;
 use self::node::{Node, Waiter};
 
-/// The first byte from a peer. A client's first byte is always lower: it is the most significant byte of a frame length, which is at most 64 MiB.
+/// The first byte from a peer. A client's first byte is always lower: it is the most significant byte of a
+/// frame length, which is at most 64 MiB.
 const PEER: u8 = b'P';
 const BUFFER_BYTES: usize = 64 << 10;
 

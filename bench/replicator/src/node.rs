@@ -24,7 +24,8 @@ const QUORUM: u8 = 2;
 const REQUEST_BYTES_MAX: usize = 64 << 20;
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// A put that is waiting to be stored. Once it is, the process replies to `origin`, the member that received it from the client and counts the copies.
+/// A put that is waiting to be stored. Once it is, the process replies to `origin`, the member that received
+/// it from the client and counts the copies.
 #[derive(Clone, Copy, Debug)]
 pub struct Waiter {
     origin: usize,

@@ -1,4 +1,5 @@
-//! Generates the Rust code for the .proto files of `crates/wire` and `crates/riak`. The test fails if the committed code is out of date.
+//! Generates the Rust code for the .proto files of `crates/wire` and `crates/riak`. The test fails if the
+//! committed code is out of date.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -38,7 +39,8 @@ fn generate(protos: &str, target: &str) -> Result<BTreeMap<PathBuf, String>> {
     config.bytes(["."]);
     for message in own().flat_map(|file| &file.message_type) {
         let name = message.name();
-        // Generated code cannot limit a list's length while decoding, so these messages have handwritten types.
+        // Generated code cannot limit a list's length while decoding, so these messages have handwritten
+        // types.
         let numbers: &[i32] = match name {
             "VersionVector" => &[1, 2],
             _ if name.ends_with("List") => &[1],

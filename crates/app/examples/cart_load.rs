@@ -1,4 +1,5 @@
-//! The built-in cart workload, written as an application so that `bench/applications.py` can compare their speed. Takes the number of seeds as its argument.
+//! The built-in cart workload, written as an application so that `bench/applications.py` can compare their
+//! speed. Takes the number of seeds as its argument.
 
 use std::collections::BTreeSet;
 

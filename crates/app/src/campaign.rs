@@ -65,11 +65,13 @@ pub struct Settings {
     pub flaw: Option<Flaw>,
 }
 
-/// A failed campaign: either a seed failed, or nothing could be checked. [`Display`](fmt::Display) prints the full report.
+/// A failed campaign: either a seed failed, or nothing could be checked. [`Display`](fmt::Display) prints the
+/// full report.
 #[derive(Clone, Default, Serialize)]
 #[non_exhaustive]
 pub struct Failure {
-    /// The failure report: what happened, whether the store or the application is at fault, and how to replay the run.
+    /// The failure report: what happened, whether the store or the application is at fault, and how to replay
+    /// the run.
     pub story: String,
     /// The lowest seed that fails.
     pub seed: Option<u64>,
@@ -253,7 +255,8 @@ impl<'a> Campaign<'a> {
         Box::new(Failure { story, seed: Some(seed), ..Failure::default() })
     }
 
-    /// Runs the first seed. If the setup turns out to be long, generated scenarios allow it more time from then on.
+    /// Runs the first seed. If the setup turns out to be long, generated scenarios allow it more time from
+    /// then on.
     fn run_first(&self, seed: u64) -> Result<Outcome, Box<Failure>> {
         let first = self.run_twice(&self.scenario_of(seed), seed)?;
         if self.scenario.is_some()

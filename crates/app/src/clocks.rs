@@ -6,7 +6,8 @@ use serde::Serialize;
 
 const JUMPS_MAX: usize = 1_000;
 
-/// One client's wall clock. Each entry is a simulated time and the clock's offset from then on, both in nanoseconds.
+/// One client's wall clock. Each entry is a simulated time and the clock's offset from then on, both in
+/// nanoseconds.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Clock(Vec<(u64, i64)>);
 

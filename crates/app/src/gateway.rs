@@ -1,6 +1,7 @@
 //! Serves an application's requests on the simulated cluster, as a node's servers would.
 //!
-//! A request goes through the steps in `cartwheel_riak::serve`. Each step that accesses a key makes a round trip between the client and the node, so a multi-step request takes slightly longer than on a real node.
+//! A request goes through the steps in `cartwheel_riak::serve`. Each step that accesses a key makes a round
+//! trip between the client and the node, so a multi-step request takes slightly longer than on a real node.
 
 mod freshness;
 mod http;
@@ -37,7 +38,8 @@ pub struct InvalidRequest {
     pub why: String,
 }
 
-/// A substitute result for a single request, used to test whether a failure depends on it. The request never reaches the cluster.
+/// A substitute result for a single request, used to test whether a failure depends on it. The request never
+/// reaches the cluster.
 #[derive(Clone, Debug)]
 pub struct Replacement {
     /// The number of gets and puts before this one. Its retries are replaced too.
@@ -77,7 +79,8 @@ struct Served {
     replaced: Option<Result<Answer, ClientError>>,
 }
 
-/// Returns whether `input` reports that the cluster performed the operation, or rejected it because of the data.
+/// Returns whether `input` reports that the cluster performed the operation, or rejected it because of the
+/// data.
 fn is_answer(input: &AppInput) -> bool {
     use ClientError::{Invalid, Refused, SiblingsTooLarge, Unfit};
     matches!(
@@ -270,7 +273,8 @@ impl<'a> Gateway<'a> {
         Some(())
     }
 
-    /// Runs the steps of a request until one has to wait. Returns the reply only if the last step already included the trip back to the client.
+    /// Runs the steps of a request until one has to wait. Returns the reply only if the last step already
+    /// included the trip back to the client.
     fn advance(&mut self, cluster: &mut Cluster<'_, '_>, story: &mut Story, ticket: Ticket) -> Option<Reply> {
         loop {
             let served = self.requests.get_mut(&ticket)?;
@@ -330,7 +334,8 @@ impl<'a> Gateway<'a> {
         None
     }
 
-    /// Returns `None` if the request cannot reach its node. The client then gets a connection error, or no reply at all.
+    /// Returns `None` if the request cannot reach its node. The client then gets a connection error, or no
+    /// reply at all.
     fn round_trip_ns(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket) -> Option<u64> {
         let served = self.requests.get_mut(&ticket)?;
         match cluster.link(served.client, served.node) {

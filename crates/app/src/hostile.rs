@@ -1,6 +1,9 @@
-//! Generates the default scenario for a seed: a few outages, most of them longer than a client's timeout, with bursts of visits around them.
+//! Generates the default scenario for a seed: a few outages, most of them longer than a client's timeout,
+//! with bursts of visits around them.
 //!
-//! Visits cost CPU time, whereas waiting is cheap. So the scenario lists its visits explicitly, and clusters them at the start and end of each outage. No fault destroys data, so the store must keep all its guarantees.
+//! Visits cost CPU time, whereas waiting is cheap. So the scenario lists its visits explicitly, and clusters
+//! them at the start and end of each outage. No fault destroys data, so the store must keep all its
+//! guarantees.
 
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::streams::Draws;
@@ -29,7 +32,8 @@ struct Generator<'a> {
     visits: Vec<(u64, u64)>,
 }
 
-/// `names` lists the application's visits and must not be empty. `setup_ns` is the approximate duration of its setup.
+/// `names` lists the application's visits and must not be empty. `setup_ns` is the approximate duration of
+/// its setup.
 pub fn scenario(seed: u64, names: &[String], setup_ns: u64) -> Scenario {
     let mut draws = Draws::from(!seed);
     let nodes = pick(&mut draws, &[3, 4, 5, 5]);
@@ -54,7 +58,8 @@ pub fn scenario(seed: u64, names: &[String], setup_ns: u64) -> Scenario {
     Scenario::parse_for_application(NAME, &text).expect("a generated scenario is valid")
 }
 
-/// Returns whether a setup that took `setup_ns` in one run might exceed the minimum fault-free time in another. `setup_ns` is `None` if the setup failed.
+/// Returns whether a setup that took `setup_ns` in one run might exceed the minimum fault-free time in
+/// another. `setup_ns` is `None` if the setup failed.
 pub fn is_long(setup_ns: Option<u64>) -> bool {
     setup_ns.is_none_or(|setup_ns| setup_ns / 1_000 > CALM_US_MIN / 4)
 }

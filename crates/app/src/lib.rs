@@ -1,6 +1,9 @@
 //! Tests your application code against a simulated Cartwheel cluster with injected faults.
 //!
-//! The code under test takes an ordinary [`cartwheel_client::Client`] and needs no changes. Describe the test with an [`App`]: each *visit* is one action of a simulated client, and may make several requests. A failing run is shrunk to a few visits and reported with the values that they read and wrote. See `docs/use/testing.md` for the manual.
+//! The code under test takes an ordinary [`cartwheel_client::Client`] and needs no changes. Describe the test
+//! with an [`App`]: each *visit* is one action of a simulated client, and may make several requests. A
+//! failing run is shrunk to a few visits and reported with the values that they read and wrote. See
+//! `docs/use/testing.md` for the manual.
 //!
 //! ```
 //! use std::cell::Cell;

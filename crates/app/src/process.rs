@@ -1,6 +1,8 @@
-//! Simulates an application that runs in another process, exchanging JSON lines in lockstep. The Python package implements the other side.
+//! Simulates an application that runs in another process, exchanging JSON lines in lockstep. The Python
+//! package implements the other side.
 //!
-//! The application sends a `Greeting`. It then receives one line at a time and answers each with a list of `Step`s, until a line carries the result of the campaign. Bytes are encoded as Latin-1 text.
+//! The application sends a `Greeting`. It then receives one line at a time and answers each with a list of
+//! `Step`s, until a line carries the result of the campaign. Bytes are encoded as Latin-1 text.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -27,7 +29,8 @@ const UNREAD: [&str; 4] = ["etag", "last-modified", "link", "vary"];
 struct Greeting {
     definition: Definition,
     settings: Settings,
-    /// Two inherited file descriptors per worker process: one to read from it and one to write to it. Workers send no greeting.
+    /// Two inherited file descriptors per worker process: one to read from it and one to write to it. Workers
+    /// send no greeting.
     #[serde(default)]
     workers: Vec<[u32; 2]>,
     /// Whether the application supports `Line::Finish`.
@@ -110,7 +113,8 @@ struct Pipes {
     buffer: Vec<u8>,
 }
 
-/// Runs a campaign over standard input and output. A run cannot continue without its application, so `on_error` must exit this process.
+/// Runs a campaign over standard input and output. A run cannot continue without its application, so
+/// `on_error` must exit this process.
 pub fn serve(on_error: fn(&str) -> !) {
     let mut pipes = Pipes::new(io::stdin(), io::stdout());
     let Greeting { definition, settings, workers, finishes } =

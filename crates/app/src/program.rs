@@ -1,4 +1,5 @@
-//! The language-independent interface between the simulator and application code. Clients and nodes are numbered from 0.
+//! The language-independent interface between the simulator and application code. Clients and nodes are
+//! numbered from 0.
 
 use bytes::Bytes;
 use cartwheel_sim::internal::application::Ticket;
@@ -8,7 +9,8 @@ use serde_json::{Map, Value};
 use crate::clocks::Clock;
 use crate::met::Met;
 
-/// The setup and the check each run once, as visits of the first client: the setup before all other visits, and the check after the cluster has converged.
+/// The setup and the check each run once, as visits of the first client: the setup before all other visits,
+/// and the check after the cluster has converged.
 pub const SETUP: &str = "setup";
 pub const CHECK: &str = "check";
 
@@ -34,7 +36,8 @@ pub struct Start {
     pub nodes: Vec<Vec<u32>>,
     /// Each client's wall clock. The setup and the check see the true time.
     pub clocks: Vec<Clock>,
-    /// The request whose [source location](Action::Place) the program should report. Doing so for every request would be too slow.
+    /// The request whose [source location](Action::Place) the program should report. Doing so for every
+    /// request would be too slow.
     pub locate: Option<Ticket>,
     /// If `false`, no visit crashes, even if the test enables crashes.
     pub allows_crashes: bool,
@@ -54,7 +57,8 @@ pub trait Subject: Sync {
         Vec::new()
     }
 
-    /// Returns whether this worker has quit, which it may do at any time. The result of its last run is then meaningless.
+    /// Returns whether this worker has quit, which it may do at any time. The result of its last run is then
+    /// meaningless.
     fn has_quit(&self) -> bool {
         false
     }

@@ -25,10 +25,12 @@ const WATCH: Ticket = PREPARATION + 1;
 
 const SECOND_NS: u64 = 1_000_000_000;
 const POLL_NS: u64 = 10_000_000;
-/// Faults can keep nodes from learning about the bucket types. After this time, the visits start as soon as the types exist.
+/// Faults can keep nodes from learning about the bucket types. After this time, the visits start as soon as
+/// the types exist.
 const PREPARATION_NS_MAX: u64 = 3 * SECOND_NS;
 const VISIT_NS_MAX: u64 = 600 * SECOND_NS;
-/// How long background tasks keep running after the last visit, and after the check. A task that writes forever would keep the replicas from converging.
+/// How long background tasks keep running after the last visit, and after the check. A task that writes
+/// forever would keep the replicas from converging.
 const BACKGROUND_NS_MAX: u64 = 10 * SECOND_NS;
 
 pub struct Outcome {
@@ -143,7 +145,8 @@ pub fn run(
     Outcome { report, expanded, mistake, invalid, setup_ns, tallies, story }
 }
 
-/// Returns the nodes that each client knows: the founding members in its zone, or all of them if its zone has none. The list is rotated so that clients start with different nodes.
+/// Returns the nodes that each client knows: the founding members in its zone, or all of them if its zone has
+/// none. The list is rotated so that clients start with different nodes.
 fn known_nodes(scenario: &Scenario) -> Vec<Vec<u32>> {
     let sites = scenario.sites();
     let founders = 0..scenario.cluster.nodes;
@@ -200,7 +203,8 @@ impl Application for Run<'_> {
                 );
             }
             AppInput::Converged
-                if self.definition.has_check && self.tallies.get(SETUP).is_none_or(|tally| tally.done > 0) =>
+                if self.definition.has_check
+                    && self.tallies.get(SETUP).is_none_or(|tally| tally.done > 0) =>
             {
                 self.begin(cluster, once(CHECK));
                 self.held.take().into_iter().flatten().for_each(|input| self.handle(cluster, input));
@@ -293,7 +297,8 @@ impl Run<'_> {
         }
     }
 
-    /// Fails the run on an invalid request, before a visit can swallow the error. The setup and the check are test code, which may expect the error.
+    /// Fails the run on an invalid request, before a visit can swallow the error. The setup and the check are
+    /// test code, which may expect the error.
     fn check_requests(&mut self, cluster: &Cluster<'_, '_>) {
         let Some(request) = self.gateway.first_invalid.take() else { return };
         if self.tasks.get(&request.client).is_some_and(|(task, _)| [SETUP, CHECK].contains(&&*task.name)) {
@@ -387,7 +392,8 @@ impl Run<'_> {
             }
         }
         match &*task.name {
-            // The setup may have changed properties, so wait for the nodes to agree again. If a fault aborted the setup, the visits would run without its data, so they never start.
+            // The setup may have changed properties, so wait for the nodes to agree again. If a fault aborted
+            // the setup, the visits would run without its data, so they never start.
             SETUP if is_done => {
                 self.setup_ns = Some(cluster.now_ns());
                 self.waiting = Some((cluster.now_ns(), false));

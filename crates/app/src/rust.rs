@@ -29,9 +29,13 @@ const DEFAULT_SEEDS: Range<u64> = 0..100;
 type Teardown<S> = Box<dyn Fn(&S) + Sync>;
 type Function<S> = Box<dyn Fn(Rc<Visit>, Rc<S>) -> LocalBoxFuture<'static, Result<(), Error>> + Sync>;
 
-/// A test of an application: its visits, and the checks that must pass afterwards. `S` is the state that the test keeps during a run.
+/// A test of an application: its visits, and the checks that must pass afterwards. `S` is the state that the
+/// test keeps during a run.
 ///
-/// A *visit* is one action of a simulated client, and may make several requests. Each client in the scenario performs visits one at a time, picking each at random. If a visit returns a client error, that visit ends and the error is counted. A panic fails the run, even in a spawned task. So do invalid requests, [`Error::Siblings`] and [`Error::Value`].
+/// A *visit* is one action of a simulated client, and may make several requests. Each client in the scenario
+/// performs visits one at a time, picking each at random. If a visit returns a client error, that visit ends
+/// and the error is counted. A panic fails the run, even in a spawned task. So do invalid requests,
+/// [`Error::Siblings`] and [`Error::Value`].
 ///
 /// ```
 /// use std::cell::RefCell;
@@ -70,7 +74,8 @@ pub struct App<S> {
 }
 
 impl<S: 'static> App<S> {
-    /// Creates a test that calls `new_state` at the start of each run. All visits in a run share the state, so use `Cell` or `RefCell` for anything that they modify.
+    /// Creates a test that calls `new_state` at the start of each run. All visits in a run share the state,
+    /// so use `Cell` or `RefCell` for anything that they modify.
     pub fn new(new_state: impl Fn() -> S + Sync + 'static) -> Self {
         Self {
             new_state: Box::new(new_state),
@@ -99,7 +104,8 @@ impl<S: 'static> App<S> {
         self.with(name, visit)
     }
 
-    /// Adds a function that runs once before all visits, for example to store initial values or set properties.
+    /// Adds a function that runs once before all visits, for example to store initial values or set
+    /// properties.
     pub fn setup(
         mut self,
         setup: impl AsyncFn(&Visit, &S) -> Result<(), Error> + Send + Sync + 'static,
@@ -110,7 +116,8 @@ impl<S: 'static> App<S> {
 
     /// Adds a check that runs once, after all faults have ended and all replicas have converged.
     ///
-    /// Failure reports call it `check`. Unlike in a visit, a client error fails the run. Multiple checks run sequentially, as do multiple setups.
+    /// Failure reports call it `check`. Unlike in a visit, a client error fails the run. Multiple checks run
+    /// sequentially, as do multiple setups.
     pub fn finally(
         mut self,
         check: impl AsyncFn(&Visit, &S) -> Result<(), Error> + Send + Sync + 'static,
@@ -119,7 +126,8 @@ impl<S: 'static> App<S> {
         self.with(CHECK, check)
     }
 
-    /// Adds a function that releases the state's resources after each run, even a failed one. It cannot use a client.
+    /// Adds a function that releases the state's resources after each run, even a failed one. It cannot use a
+    /// client.
     pub fn teardown(mut self, teardown: impl Fn(&S) + Sync + 'static) -> Self {
         self.teardowns.push(Box::new(teardown));
         self
@@ -145,14 +153,17 @@ impl<S: 'static> App<S> {
         self
     }
 
-    /// Configures the clients, for example with the application's production timeouts and retries. TLS and user settings have no effect.
+    /// Configures the clients, for example with the application's production timeouts and retries. TLS and
+    /// user settings have no effect.
     pub fn client(self, client: Builder) -> Self {
         Self { client, ..self }
     }
 
-    /// Crashes a visit with the given `probability` before each of its requests except the first, to find multi-key updates that can be left half-finished.
+    /// Crashes a visit with the given `probability` before each of its requests except the first, to find
+    /// multi-key updates that can be left half-finished.
     ///
-    /// A crash drops the visit's future, but tasks that it spawned keep running. The setup and the check never crash.
+    /// A crash drops the visit's future, but tasks that it spawned keep running. The setup and the check
+    /// never crash.
     ///
     /// # Panics
     ///
@@ -166,7 +177,8 @@ impl<S: 'static> App<S> {
         Self { crashes: probability, ..self }
     }
 
-    /// Returns the errors of invalid requests to the application like any other error. By default, the first invalid request fails the run.
+    /// Returns the errors of invalid requests to the application like any other error. By default, the first
+    /// invalid request fails the run.
     pub fn allow_invalid_requests(mut self) -> Self {
         self.definition.allows_invalid_requests = true;
         self
@@ -178,7 +190,8 @@ impl<S: 'static> App<S> {
         Self { flaw: Some(flaw), ..self }
     }
 
-    /// Sets how many seeds run in parallel, which does not affect the result. Defaults to the number of cores.
+    /// Sets how many seeds run in parallel, which does not affect the result. Defaults to the number of
+    /// cores.
     pub fn threads(self, threads: usize) -> Self {
         Self { threads, ..self }
     }
@@ -193,12 +206,14 @@ impl<S: 'static> App<S> {
         Self { shrink, ..self }
     }
 
-    /// Sets a time budget, after which no new seed is started. `CARTWHEEL_SECONDS` overrides it. Shrinking has [its own limit](Self::shrink_for).
+    /// Sets a time budget, after which no new seed is started. `CARTWHEEL_SECONDS` overrides it. Shrinking
+    /// has [its own limit](Self::shrink_for).
     pub fn budget(self, budget: Duration) -> Self {
         Self { budget: Some(budget), ..self }
     }
 
-    /// Splits the seeds into `shards` parts and runs only part number `shard`. `CARTWHEEL_SHARD`, such as `2/4`, overrides this.
+    /// Splits the seeds into `shards` parts and runs only part number `shard`. `CARTWHEEL_SHARD`, such as
+    /// `2/4`, overrides this.
     ///
     /// # Panics
     ///
@@ -209,14 +224,16 @@ impl<S: 'static> App<S> {
         Self { shard: Some((shard, shards)), ..self }
     }
 
-    /// Shifts the seeds to a random start, so that each campaign tries new ones. Equivalent to `CARTWHEEL_SEEDS=fresh`.
+    /// Shifts the seeds to a random start, so that each campaign tries new ones. Equivalent to
+    /// `CARTWHEEL_SEEDS=fresh`.
     pub fn fresh_seeds(self) -> Self {
         Self { has_fresh_seeds: true, ..self }
     }
 
     /// Runs the application with 100 seeds, or as many as its [budget](Self::budget) allows.
     ///
-    /// Each seed generates a short scenario with long outages, stale reads and clock skew. To use these scenarios with [`fuzz`](Self::fuzz), pass `"hostile"`.
+    /// Each seed generates a short scenario with long outages, stale reads and clock skew. To use these
+    /// scenarios with [`fuzz`](Self::fuzz), pass `"hostile"`.
     ///
     /// # Panics
     ///
@@ -236,7 +253,8 @@ impl<S: 'static> App<S> {
         self.campaign(Path::new(hostile::NAME), None)
     }
 
-    /// Runs the application once per seed, with the cluster and faults of `scenario`, which is a file or the name of a built-in scenario.
+    /// Runs the application once per seed, with the cluster and faults of `scenario`, which is a file or the
+    /// name of a built-in scenario.
     ///
     /// # Panics
     ///
@@ -250,7 +268,8 @@ impl<S: 'static> App<S> {
     ///
     /// # Errors
     ///
-    /// Fails if a seed fails, the application is not deterministic, a visit never succeeds, or no request reaches the cluster.
+    /// Fails if a seed fails, the application is not deterministic, a visit never succeeds, or no request
+    /// reaches the cluster.
     #[track_caller]
     pub fn try_fuzz(&self, scenario: impl AsRef<Path>, seeds: Range<u64>) -> Result<Summary, Box<Failure>> {
         self.campaign(scenario.as_ref(), Some(seeds))

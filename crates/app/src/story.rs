@@ -230,8 +230,8 @@ impl Story {
     /// Describes the first request in which two runs differ, and returns its ticket in `other`.
     pub fn first_difference(&self, other: &Self) -> Option<(String, Option<Ticket>)> {
         let tickets = &other.tickets;
-        let [one, other] =
-            [self, other].map(|story| Vec::from_iter(story.lines.iter().filter(|line| line.request.is_some())));
+        let [one, other] = [self, other]
+            .map(|story| Vec::from_iter(story.lines.iter().filter(|line| line.request.is_some())));
         let index = (0..one.len().max(other.len())).find(|index| one.get(*index) != other.get(*index))?;
         let [first, second] = [one, other]
             .map(|lines| lines.get(index).map_or("  no more requests".into(), |line| line.text(0)));
@@ -257,12 +257,18 @@ impl Line {
 /// Describes the options that override the bucket's defaults.
 fn options_in_words(op: &ClientOp) -> String {
     let (names, quorums, n, is_sloppy, is_conditional) = match op {
-        ClientOp::Get(options) => (["r", "pr"], [Some(options.r), options.pr], options.n, options.sloppy, false),
+        ClientOp::Get(options) => {
+            (["r", "pr"], [Some(options.r), options.pr], options.n, options.sloppy, false)
+        }
         ClientOp::Put { options: options, .. }
         | ClientOp::Update { options: options, .. }
-        | ClientOp::Merge { options: options, .. } => {
-            (["w", "pw"], [Some(options.w), options.pw], options.n, options.sloppy, options.condition.is_some())
-        }
+        | ClientOp::Merge { options: options, .. } => (
+            ["w", "pw"],
+            [Some(options.w), options.pw],
+            options.n,
+            options.sloppy,
+            options.condition.is_some(),
+        ),
     };
     let quorum = |(name, quorum)| match quorum {
         None | Some(Quorum::Default) => None,

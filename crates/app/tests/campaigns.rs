@@ -1,4 +1,5 @@
-//! Tests what a campaign reports about misbehaving applications, and that every client feature works in a simulation.
+//! Tests what a campaign reports about misbehaving applications, and that every client feature works in a
+//! simulation.
 
 #[path = "campaigns/escapes.rs"]
 mod escapes;

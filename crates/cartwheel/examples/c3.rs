@@ -1,10 +1,12 @@
-//! Adds two read policies to the `cartwheel` command: C3's ranking of replicas (Suresh et al., NSDI 2015), and least outstanding requests.
+//! Adds two read policies to the `cartwheel` command: C3's ranking of replicas (Suresh et al., NSDI 2015),
+//! and least outstanding requests.
 //!
 //! ```sh
 //! cargo run --release --example c3 -- sweep replica-selection --vary read_policy=hedged,least_outstanding,c3 --seeds 5
 //! ```
 //!
-//! `docs/lab/studies.md` compares the results with the paper. C3's per-replica rate limiting is not implemented here.
+//! `docs/lab/studies.md` compares the results with the paper. C3's per-replica rate limiting is not
+//! implemented here.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -50,7 +52,8 @@ struct C3 {
     replicas: BTreeMap<NodeId, Estimate>,
 }
 
-/// One node's statistics for one replica. All fields except `outstanding` are moving averages, and times are in seconds.
+/// One node's statistics for one replica. All fields except `outstanding` are moving averages, and times are
+/// in seconds.
 #[derive(Default)]
 struct Estimate {
     outstanding: u32,
@@ -60,7 +63,8 @@ struct Estimate {
 }
 
 impl Estimate {
-    /// Computes the score from section 3.1, assuming that each of the `coordinators` has as many requests in flight as this one.
+    /// Computes the score from section 3.1, assuming that each of the `coordinators` has as many requests in
+    /// flight as this one.
     fn score(&self, coordinators: usize) -> f64 {
         let queue = 1.0 + f64::from(self.outstanding) * coordinators as f64 + self.queue;
         self.response_time - self.service_time + queue * queue * queue * self.service_time

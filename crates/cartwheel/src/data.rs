@@ -22,7 +22,8 @@ pub enum Command {
     ///
     /// If the key has siblings, they are all printed with their tags.
     ///
-    /// Exit status: 0 for a single value, 1 if the request failed, 2 on bad input, 3 if the key has no value, 4 if it has siblings.
+    /// Exit status: 0 for a single value, 1 if the request failed, 2 on bad input, 3 if the key has no value,
+    /// 4 if it has siblings.
     Get(Args<get::Args>),
     /// Write a value to a key.
     ///
@@ -50,7 +51,8 @@ pub enum Command {
     ///
     /// The file is merged with the existing data, so it is safe to repeat an import.
     ///
-    /// Exit status: 0 if the whole file was merged, 1 on a cluster error, 2 if the file contains an invalid line.
+    /// Exit status: 0 if the whole file was merged, 1 on a cluster error, 2 if the file contains an invalid
+    /// line.
     Import(Args<import::Args>),
 }
 

@@ -43,7 +43,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::common::output;
 
-/// An always-writable, leaderless key-value store modelled on Amazon's Dynamo, with a simulator that tests it.
+/// An always-writable, leaderless key-value store modelled on Amazon's Dynamo, with a simulator that tests
+/// it.
 #[derive(Parser)]
 #[command(name = "cartwheel", version, long_version = cartwheel_sim::BUILD)]
 struct Cli {
@@ -61,11 +62,14 @@ enum Command {
     Data(data::Command),
     /// Generate a shell completion script.
     ///
-    /// For bash, save it as `/etc/bash_completion.d/cartwheel`. For fish, save it as `~/.config/fish/completions/cartwheel.fish`. For zsh, save it as `_cartwheel` in a directory on `$fpath`.
+    /// For bash, save it as `/etc/bash_completion.d/cartwheel`. For fish, save it as
+    /// `~/.config/fish/completions/cartwheel.fish`. For zsh, save it as `_cartwheel` in a directory on
+    /// `$fpath`.
     Completions { shell: clap_complete::Shell },
     /// Generate man pages.
     Man {
-        /// Write one page per command to this directory, such as /usr/local/share/man/man1, instead of printing the main page.
+        /// Write one page per command to this directory, such as /usr/local/share/man/man1, instead of
+        /// printing the main page.
         #[arg(long)]
         dir: Option<PathBuf>,
     },

@@ -16,7 +16,8 @@ const FIRST_STEPS: &str = "\
 /// A heading, and a predicate that selects its commands by name.
 pub type Audience = (&'static str, fn(&str) -> bool);
 
-/// Groups the commands in the help by audience. This needs a custom template, because clap supports only one subcommand heading.
+/// Groups the commands in the help by audience. This needs a custom template, because clap supports only one
+/// subcommand heading.
 pub fn with_groups(root: Command, audiences: &[Audience]) -> Command {
     let heading = *root.get_styles().get_header();
     let literal = *root.get_styles().get_literal();

@@ -18,7 +18,8 @@ use crate::common::output::CommandResult;
 pub enum Command {
     /// Run a local test cluster, with one process per node.
     ///
-    /// Exit status: 0 after SIGTERM, SIGHUP or Ctrl-C, 1 if all the nodes that it started have died, 2 if the cluster could not be started.
+    /// Exit status: 0 after SIGTERM, SIGHUP or Ctrl-C, 1 if all the nodes that it started have died, 2 if the
+    /// cluster could not be started.
     Dev(dev::Args),
     /// Run one node of a cluster.
     Serve(serve::Args),
@@ -34,14 +35,17 @@ pub enum Command {
     Backup(backup::Command),
     /// Restore a node's data from a backup.
     ///
-    /// Copies a backup taken with `cartwheel cluster backup` into the node's data directory. The node must be stopped and must not have any data. A backup with missing or damaged files is rejected.
+    /// Copies a backup taken with `cartwheel cluster backup` into the node's data directory. The node must be
+    /// stopped and must not have any data. A backup with missing or damaged files is rejected.
     ///
-    /// You do not need a backup to recover a single node of a running cluster: start it with an empty disk and it fetches its data from the other nodes.
+    /// You do not need a backup to recover a single node of a running cluster: start it with an empty disk
+    /// and it fetches its data from the other nodes.
     #[command(after_help = restore::WHOLE_CLUSTER)]
     Restore(restore::Args),
     /// Merge records from a quarantined directory back into a node's data.
     ///
-    /// The node must be stopped. Records keep their vector clocks, so they never overwrite newer versions. However, keys that have since been deleted will reappear, so check with --dry-run first.
+    /// The node must be stopped. Records keep their vector clocks, so they never overwrite newer versions.
+    /// However, keys that have since been deleted will reappear, so check with --dry-run first.
     ReadBack(read_back::Args),
     /// Create certificates for nodes and clients.
     #[command(subcommand)]

@@ -38,8 +38,8 @@ pub enum Command {
     Replay(replay::Args),
     /// Run a scenario, or random scenarios (the swarm), with many seeds and shrink the failures.
     ///
-    /// To fuzz your own application, call the simulator from an ordinary test: `cartwheel.fuzz` in the Python package
-    /// (docs/use/testing-python.md), or `App::fuzz` in the crate cartwheel-app (docs/use/testing.md).
+    /// To fuzz your own application, call the simulator from an ordinary test: `cartwheel.fuzz` in the Python
+    /// package (docs/use/testing-python.md), or `App::fuzz` in the crate cartwheel-app (docs/use/testing.md).
     Fuzz(fuzz::Args),
     /// Reduce a failing seed to the smallest scenario that fails in the same way.
     Shrink(shrink::Args),
@@ -47,9 +47,12 @@ pub enum Command {
     Sweep(sweep::Args),
     /// Run scenarios on real nodes, with killed processes, network partitions and full disks.
     ///
-    /// Each node is a separate process of this binary with its own disk. The clients and the checker are the same as in the simulator.
+    /// Each node is a separate process of this binary with its own disk. The clients and the checker are the
+    /// same as in the simulator.
     ///
-    /// When run as root on Linux, each node gets its own network namespace, so that links can be cut. Otherwise, or with --loopback, network faults are skipped, as are faults that cannot be injected on a real machine. The report lists which faults were skipped, how often and why.
+    /// When run as root on Linux, each node gets its own network namespace, so that links can be cut.
+    /// Otherwise, or with --loopback, network faults are skipped, as are faults that cannot be injected on a
+    /// real machine. The report lists which faults were skipped, how often and why.
     Real(real::Args),
     /// Plant known bugs from real systems and check that the simulator finds them.
     Museum(museum::Args),

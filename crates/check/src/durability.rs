@@ -1,15 +1,22 @@
-//! The `NoLostAck` invariant: at the end of a run, the replicas hold every acknowledged write, or a later write whose client had seen it.
+//! The `NoLostAck` invariant: at the end of a run, the replicas hold every acknowledged write, or a later
+//! write whose client had seen it.
 //!
-//! Deletes count as writes, with one exception: the cluster may reap a tombstone once no replica holds anything that the delete superseded. A delete that no replica holds is therefore lost only if a write its client had seen is still held. Otherwise the tombstone was reaped, and neither the delete nor the writes its client had seen count as lost.
+//! Deletes count as writes, with one exception: the cluster may reap a tombstone once no replica holds
+//! anything that the delete superseded. A delete that no replica holds is therefore lost only if a write its
+//! client had seen is still held. Otherwise the tombstone was reaped, and neither the delete nor the writes
+//! its client had seen count as lost.
 //!
-//! A superseded version can also reappear for a harmless reason (see [`Explanations::may_return`](crate::Explanations::may_return)). Such a version does not prove that a delete was lost.
+//! A superseded version can also reappear for a harmless reason (see
+//! [`Explanations::may_return`](crate::Explanations::may_return)). Such a version does not prove that a
+//! delete was lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Copies, History, Operation, Outcome, WriteId};
 use crate::knowledge::{held_by_key, known_to};
 
-/// Returns the acknowledged writes that were lost, in ID order. See [`Explanations::may_return`](crate::Explanations::may_return) for `may_return`.
+/// Returns the acknowledged writes that were lost, in ID order. See
+/// [`Explanations::may_return`](crate::Explanations::may_return) for `may_return`.
 pub fn lost<'a>(
     history: &'a History,
     copies: &Copies,
@@ -27,14 +34,16 @@ pub fn lost<'a>(
     missing.into_iter().filter(|write| !reaped_writes.contains(&write.id)).collect()
 }
 
-/// Returns the deletes in `keys` whose tombstones may have been reaped, and all writes that their clients had seen.
+/// Returns the deletes in `keys` whose tombstones may have been reaped, and all writes that their clients had
+/// seen.
 fn reaped_writes(
     history: &History,
     held: &BTreeMap<&str, BTreeSet<WriteId>>,
     keys: &BTreeSet<&str>,
 ) -> BTreeSet<WriteId> {
     let mut reaped_writes = BTreeSet::new();
-    // Newest first: a later delete has usually seen the earlier ones, so if it was reaped, they can be skipped.
+    // Newest first: a later delete has usually seen the earlier ones, so if it was reaped, they can be
+    // skipped.
     let deletes: Vec<&Operation> =
         history.writes().filter(|write| write.deletes && write.outcome != Outcome::Refused).collect();
     for delete in deletes.into_iter().rev() {

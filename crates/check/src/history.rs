@@ -22,7 +22,8 @@ pub enum Outcome {
     Acked,
     /// The write was definitely not applied.
     Refused,
-    /// The request timed out, its connection broke, or it missed its quorum. The write may or may not survive.
+    /// The request timed out, its connection broke, or it missed its quorum. The write may or may not
+    /// survive.
     Unknown,
 }
 
@@ -35,9 +36,11 @@ pub struct Operation {
     pub client: u32,
     /// The key, spelled as in [`Copies`].
     pub key: String,
-    /// The writes that the client had seen and is replacing. This is the write's true causal context, independent of the servers' version vectors.
+    /// The writes that the client had seen and is replacing. This is the write's true causal context,
+    /// independent of the servers' version vectors.
     pub seen: BTreeSet<WriteId>,
-    /// Whether the write is a delete. Its tombstone may be reaped once no replica holds anything it superseded.
+    /// Whether the write is a delete. Its tombstone may be reaped once no replica holds anything it
+    /// superseded.
     #[serde(default)]
     pub deletes: bool,
     /// A description for reports, such as `adds item 17`.
@@ -98,5 +101,6 @@ pub struct Copy {
     pub versions: BTreeSet<WriteId>,
 }
 
-/// The final state of each key on all its replicas, read once faults have stopped and the cluster has had time to converge.
+/// The final state of each key on all its replicas, read once faults have stopped and the cluster has had
+/// time to converge.
 pub type Copies = BTreeMap<String, Vec<Copy>>;

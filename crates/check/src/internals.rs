@@ -1,12 +1,15 @@
-//! What a simulator can tell the checkers beyond the clients' view. These are facts about links and disks, never the reason a node gives for an error.
+//! What a simulator can tell the checkers beyond the clients' view. These are facts about links and disks,
+//! never the reason a node gives for an error.
 
 use std::ops::RangeInclusive;
 
 use crate::observations::{Attempt, Outage};
 
-/// Facts about links and disks that only a simulator has. With them, every exemption must be proven; without them, exemptions rely on [`Delays`](crate::Delays) alone.
+/// Facts about links and disks that only a simulator has. With them, every exemption must be proven; without
+/// them, exemptions rely on [`Delays`](crate::Delays) alone.
 ///
-/// If they are supplied, [`Failure::offered_to`](crate::Failure::offered_to) must list exactly the nodes that were told to coordinate.
+/// If they are supplied, [`Failure::offered_to`](crate::Failure::offered_to) must list exactly the nodes that
+/// were told to coordinate.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Internals {
@@ -14,7 +17,8 @@ pub struct Internals {
     pub disk_faults: Vec<Outage>,
     /// Periods in which requests queued a long time for a node's disk, for any reason.
     pub long_queues: Vec<Outage>,
-    /// Periods in which long queues had an external cause: more load than a disk can handle, or a fault and its backlog.
+    /// Periods in which long queues had an external cause: more load than a disk can handle, or a fault and
+    /// its backlog.
     pub strains: Vec<RangeInclusive<u64>>,
     /// Periods in which the first node of a link suspected the second. Each ends when a message arrives.
     pub suspicions: Vec<Outage>,
@@ -36,7 +40,8 @@ impl Peaks {
     /// Records a duration in every slice that it overlaps.
     pub fn note(&mut self, began_ns: u64, takes_ns: u64) {
         let steps = began_ns / Self::STEP_NS..=began_ns.saturating_add(takes_ns) / Self::STEP_NS;
-        // Slices are sorted, and a duration is recorded when it starts or ends, so its slices are near the end.
+        // Slices are sorted, and a duration is recorded when it starts or ends, so its slices are near the
+        // end.
         let first = self.0.iter().rposition(|(step, _)| step < steps.start()).map_or(0, |index| index + 1);
         for (index, step) in (first..).zip(steps) {
             match self.0.get_mut(index) {
@@ -70,7 +75,8 @@ pub struct ServiceLog {
     pub gets_succeeded: u64,
     /// The get attempts to which the node returned an error.
     pub failed_gets: Vec<FailedGet>,
-    /// The load before the first fault and after the last one, or `None` if the cluster or its settings changed in between.
+    /// The load before the first fault and after the last one, or `None` if the cluster or its settings
+    /// changed in between.
     pub loads: Option<[Load; 2]>,
     /// Details of the last attempt that counts as failed in `loads`.
     pub last_failure: Option<crate::Violation>,
@@ -84,7 +90,8 @@ pub struct FailedGet {
     pub key: String,
     /// The attempt. Its `failure` must be set.
     pub attempt: Attempt,
-    /// The nodes whose reply is authoritative: caught-up primary replicas, and nodes that have a copy. The get needs at least one.
+    /// The nodes whose reply is authoritative: caught-up primary replicas, and nodes that have a copy. The
+    /// get needs at least one.
     pub witnesses: Vec<u32>,
     /// Additional nodes whose reply may count towards the quorum.
     pub fillers: Vec<u32>,

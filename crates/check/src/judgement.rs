@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::violation::Violation;
 
-/// One of the guarantees in the README. `Display` prints the name used in scenario files, such as `StaysDeleted`.
+/// One of the guarantees in the README. `Display` prints the name used in scenario files, such as
+/// `StaysDeleted`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Guarantee {
     /// Every acknowledged write survives, or is superseded by a write whose client had seen it.
@@ -293,7 +294,8 @@ impl Judgement {
 
     /// Returns the verdicts for the guarantees, followed by those for the service guarantees.
     pub fn rulings(&self) -> impl Iterator<Item = (Judge, &Ruling)> {
-        let guarantees = self.guarantees.iter().map(|(guarantee, ruling)| (Judge::Guarantee(*guarantee), ruling));
+        let guarantees =
+            self.guarantees.iter().map(|(guarantee, ruling)| (Judge::Guarantee(*guarantee), ruling));
         guarantees.chain(self.service.iter().map(|(service, ruling)| (Judge::Service(*service), ruling)))
     }
 
@@ -322,7 +324,8 @@ impl Judgement {
         other.violations.iter().cloned().for_each(|violation| self.note(violation));
     }
 
-    /// Stores `violation`, unless its check already has [`Ruling::EXAMPLES_MAX`] of them. Does not change any verdict.
+    /// Stores `violation`, unless its check already has [`Ruling::EXAMPLES_MAX`] of them. Does not change any
+    /// verdict.
     pub fn note(&mut self, violation: Violation) {
         if self.violations_of(&violation.check).count() < Ruling::EXAMPLES_MAX {
             self.violations.push(violation);

@@ -1,6 +1,9 @@
-//! Black-box checkers for the five guarantees in the README. They know nothing about dots, version vectors or hints.
+//! Black-box checkers for the five guarantees in the README. They know nothing about dots, version vectors or
+//! hints.
 //!
-//! Four guarantees are about data, and each kind of key has its own rules for them (`versions`, `data_types`). The fifth is about requests (`writable`). Checking takes roughly linear time in the number of requests.
+//! Four guarantees are about data, and each kind of key has its own rules for them (`versions`,
+//! `data_types`). The fifth is about requests (`writable`). Checking takes roughly linear time in the number
+//! of requests.
 
 mod availability;
 mod data_types;
@@ -23,7 +26,9 @@ pub fn judge_guarantees(observations: &Observations) -> Judgement {
     let mut checker = Checker { observations, tallies: Default::default(), judgement: Judgement::default() };
     for key in &observations.keys {
         match key.kind {
-            KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => versions::check(&mut checker, key),
+            KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => {
+                versions::check(&mut checker, key)
+            }
             KeyKind::Counter => data_types::check_counter(&mut checker, key),
             KeyKind::Set => data_types::check_set(&mut checker, key),
             KeyKind::Opaque => {}
@@ -50,19 +55,15 @@ struct Tally {
 }
 
 impl Tally {
-    fn report(
-        &mut self,
-        judge: impl std::fmt::Display,
-        facts: Violation,
-        sentence: impl FnOnce() -> String,
-    ) {
+    fn report(&mut self, judge: impl std::fmt::Display, facts: Violation, sentence: impl FnOnce() -> String) {
         self.violations += 1;
         if self.examples.len() < Ruling::EXAMPLES_MAX {
             self.examples.push(facts.found_by(judge, sentence()));
         }
     }
 
-    /// Returns the verdict, and moves the violation details into `judgement`. If `why` is given and there are no violations, the verdict is `NotChecked` with that reason.
+    /// Returns the verdict, and moves the violation details into `judgement`. If `why` is given and there are
+    /// no violations, the verdict is `NotChecked` with that reason.
     fn ruling(self, why: Option<&str>, judgement: &mut Judgement) -> Ruling {
         let Self { cases, violations, examples: found } = self;
         let examples = found.iter().map(|violation| violation.sentence.clone()).collect();
@@ -97,7 +98,8 @@ impl Checker<'_> {
         destroyed.contains(&write.id).then_some(Exemption::LastCopyDestroyed)
     }
 
-    /// Returns the outcome of a data type update. One that may have expired counts as unknown, since it need not be visible.
+    /// Returns the outcome of a data type update. One that may have expired counts as unknown, since it need
+    /// not be visible.
     fn lasting_outcome(&self, write: &Write) -> Outcome {
         match write.outcome() {
             Outcome::Acked if self.observations.expired.contains(&write.id) => Outcome::Unknown,

@@ -1,8 +1,11 @@
 //! Checkers for histories of client operations, with an explanation of each violation.
 //!
-//! The simulator, the madsim tests and runs on real nodes all use this crate. It never relies on a server's clock or version vectors. Instead, every write has a unique [`WriteId`] and lists the writes its client had seen.
+//! The simulator, the madsim tests and runs on real nodes all use this crate. It never relies on a server's
+//! clock or version vectors. Instead, every write has a unique [`WriteId`] and lists the writes its client
+//! had seen.
 //!
-//! - [`judge_guarantees`] checks Cartwheel's five [`Guarantee`]s against [`Observations`]: what clients sent and received, the faults, and the final reads.
+//! - [`judge_guarantees`] checks Cartwheel's five [`Guarantee`]s against [`Observations`]: what clients sent
+//!   and received, the faults, and the final reads.
 //! - [`judge_service`] checks that gets stay available, and that throughput recovers after faults.
 //! - [`check_history`] compares the writes with what each replica holds at the end.
 //! - [`linearizability`] checks a stronger property, which Cartwheel does not guarantee.

@@ -1,8 +1,12 @@
 //! A linearizability checker for a single register.
 //!
-//! Every write has a unique ID, so each read identifies the write it observed. That allows an exact check in O(n log n), however many operations overlap (Gibbons and Korach, "Testing shared memories", 1997).
+//! Every write has a unique ID, so each read identifies the write it observed. That allows an exact check in
+//! O(n log n), however many operations overlap (Gibbons and Korach, "Testing shared memories", 1997).
 //!
-//! A *block* is a write and its reads, followed by the compare-and-set that replaced it and its reads, and so on. In any linearization, a block's operations are contiguous and in this order. A history is therefore linearizable unless real time contradicts the order within a block, or two blocks must each precede the other.
+//! A *block* is a write and its reads, followed by the compare-and-set that replaced it and its reads, and so
+//! on. In any linearization, a block's operations are contiguous and in this order. A history is therefore
+//! linearizable unless real time contradicts the order within a block, or two blocks must each precede the
+//! other.
 //!
 //! ```
 //! use cartwheel_check::WriteId;
@@ -67,7 +71,9 @@ pub enum Anomaly {
         stale: usize,
         /// The operation that has the newer value.
         newer: usize,
-        /// Two operations that prove `newer`'s value is the newer one, because the first ended before the second started. `None` if `stale` found no value, or if a chain of compare-and-sets establishes the order.
+        /// Two operations that prove `newer`'s value is the newer one, because the first ended before the
+        /// second started. `None` if `stale` found no value, or if a chain of compare-and-sets establishes
+        /// the order.
         proof: Option<(usize, usize)>,
     },
 }
@@ -117,7 +123,9 @@ pub fn check(history: &[Operation]) -> Result<(), Anomaly> {
         blocks.extend(block(history, &mut clusters, history[head].access.value())?);
     }
     // Anything left is a cycle of compare-and-sets that expect each other's values.
-    if let Some(index) = clusters.values().filter(|cluster| !cluster.is_in_block).find_map(|cluster| cluster.write) {
+    if let Some(index) =
+        clusters.values().filter(|cluster| !cluster.is_in_block).find_map(|cluster| cluster.write)
+    {
         return Err(Anomaly::Unwritten(index));
     }
     blocks.sort_by_key(|block| block.first_end);
@@ -161,7 +169,8 @@ fn clusters(history: &[Operation]) -> Result<BTreeMap<Value, Cluster>, Anomaly> 
     Ok(clusters)
 }
 
-/// Checks the order within the block that starts with the value `head`. Returns `None` if it has no operations.
+/// Checks the order within the block that starts with the value `head`. Returns `None` if it has no
+/// operations.
 fn block(
     history: &[Operation],
     clusters: &mut BTreeMap<Value, Cluster>,
@@ -207,7 +216,9 @@ fn check_order(blocks: &[Block]) -> Result<(), Anomaly> {
             let proof = Some((old.first_end.1, new.last_begin.1));
             return Err(Anomaly::Stale { stale: old.last_begin.1, newer: new.first_end.1, proof });
         }
-        latest.push(latest.last().copied().filter(|previous| previous.last_begin > block.last_begin).unwrap_or(block));
+        latest.push(
+            latest.last().copied().filter(|previous| previous.last_begin > block.last_begin).unwrap_or(block),
+        );
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! Everything the checkers know about a run: what clients sent and received, the faults, and the final reads. Times are in nanoseconds since the start of the run, and nodes are numbered from 1.
+//! Everything the checkers know about a run: what clients sent and received, the faults, and the final reads.
+//! Times are in nanoseconds since the start of the run, and nodes are numbered from 1.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -6,7 +7,8 @@ use std::ops::RangeInclusive;
 use crate::history::{Outcome, WriteId};
 use crate::violation::{Violation, ViolationKind};
 
-/// The input of [`judge_guarantees`](crate::judge_guarantees). Start from `default()`, since future releases may add fields.
+/// The input of [`judge_guarantees`](crate::judge_guarantees). Start from `default()`, since future releases
+/// may add fields.
 ///
 /// Times are in nanoseconds since the start of the run, and nodes are numbered from 1.
 #[derive(Clone, Debug, Default)]
@@ -26,7 +28,8 @@ pub struct Observations {
     pub forgotten: BTreeSet<WriteId>,
     /// The deleted writes that a stale disk brought back, because too few other members had their data.
     pub revived: BTreeSet<WriteId>,
-    /// The writes whose time to live has elapsed. Each counts as a delete of itself and of what its client had seen. An expired data type update counts as having an unknown outcome.
+    /// The writes whose time to live has elapsed. Each counts as a delete of itself and of what its client
+    /// had seen. An expired data type update counts as having an unknown outcome.
     pub expired: BTreeSet<WriteId>,
     /// Whether every node's clock was exact throughout the run.
     pub has_exact_clocks: bool,
@@ -39,7 +42,8 @@ pub struct Observations {
 /// How long a cluster needs to deal with failures.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Delays {
-    /// The maximum duration of a write if nothing fails. Ignored if [`Internals`](crate::Internals) supplies measured times.
+    /// The maximum duration of a write if nothing fails. Ignored if [`Internals`](crate::Internals) supplies
+    /// measured times.
     pub write_ns: u64,
     /// The maximum extra time a write spends on each unresponsive node it tries.
     pub try_ns: u64,
@@ -87,7 +91,8 @@ pub enum KeyKind {
     Siblings,
     /// During this period, the bucket had `last_write_wins` or `allow_mult = false` on at least one node.
     OneValue(RangeInclusive<u64>),
-    /// A register returns one of its concurrent assignments. The checker accepts any of them, regardless of clocks.
+    /// A register returns one of its concurrent assignments. The checker accepts any of them, regardless of
+    /// clocks.
     Register,
     /// All increments count.
     Counter,
@@ -175,7 +180,8 @@ pub struct Attempt {
     pub ended_ns: u64,
     /// The outcome. `Refused` only if this attempt definitely had no effect.
     pub outcome: Outcome,
-    /// Details of the failure. `None` if the attempt succeeded, or if its client crashed or could not connect.
+    /// Details of the failure. `None` if the attempt succeeded, or if its client crashed or could not
+    /// connect.
     pub failure: Option<Box<Failure>>,
 }
 
@@ -217,7 +223,8 @@ pub struct Read {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reading {
-    /// Each version's write, and a tag such as its `ETag` that differs each time the write is applied. Tombstones may be omitted.
+    /// Each version's write, and a tag such as its `ETag` that differs each time the write is applied.
+    /// Tombstones may be omitted.
     Versions(Vec<(WriteId, u64)>),
     /// The value of a counter.
     Sum(i128),

@@ -18,7 +18,8 @@ pub struct SupersededVersion {
     pub successor: WriteId,
 }
 
-/// Returns the versions that are still held although an acknowledged write superseded them, each with the first such write.
+/// Returns the versions that are still held although an acknowledged write superseded them, each with the
+/// first such write.
 pub fn resurrected(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
     let is_acked = |id| history.write(id).is_some_and(|write| write.outcome == Outcome::Acked);
     let mut first: BTreeMap<WriteId, WriteId> = BTreeMap::new();
@@ -30,13 +31,15 @@ pub fn resurrected(history: &History, copies: &Copies) -> Vec<SupersededVersion>
     first.into_iter().map(|(old, successor)| SupersededVersion { old, successor }).collect()
 }
 
-/// Returns the versions that are still held although another held version superseded them, regardless of either write's outcome.
+/// Returns the versions that are still held although another held version superseded them, regardless of
+/// either write's outcome.
 pub fn false_siblings(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
     let held: BTreeSet<WriteId> = held_by_key(copies).into_values().flatten().collect();
     find_superseded(history, copies).into_iter().filter(|found| held.contains(&found.successor)).collect()
 }
 
-/// Pairs each held version with every write whose client had seen it, directly or transitively, ordered by those writes. Few held versions are superseded, so the result is small.
+/// Pairs each held version with every write whose client had seen it, directly or transitively, ordered by
+/// those writes. Few held versions are superseded, so the result is small.
 fn find_superseded(history: &History, copies: &Copies) -> Vec<SupersededVersion> {
     let held: BTreeSet<WriteId> = held_by_key(copies).into_values().flatten().collect();
     let mut knows: BTreeMap<WriteId, BTreeSet<WriteId>> = BTreeMap::new();

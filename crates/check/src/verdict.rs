@@ -21,7 +21,8 @@ pub struct Verdict {
     pub resurrected: Vec<String>,
     /// One sentence for each sibling that another sibling superseded (`SiblingBound`).
     pub false_siblings: Vec<String>,
-    /// The number of superseded versions that are held for a harmless reason. They are not in the two lists above.
+    /// The number of superseded versions that are held for a harmless reason. They are not in the two lists
+    /// above.
     pub explained: u64,
     /// One sentence for each write that was applied despite being refused (`RefusedNotDone`).
     pub refused_but_done: Vec<String>,
@@ -31,9 +32,11 @@ pub struct Verdict {
 /// [`Explanations::NONE`].
 #[derive(Clone, Copy)]
 pub struct Explanations<'a> {
-    /// Explains how a write was lost, as the end of a sentence, such as `was dropped at n3 at 2.40 s in favour of w19, whose clock was ahead`.
+    /// Explains how a write was lost, as the end of a sentence, such as `was dropped at n3 at 2.40 s in
+    /// favour of w19, whose clock was ahead`.
     pub cause: &'a dyn Fn(WriteId) -> Option<String>,
-    /// Returns whether a superseded write may harmlessly reappear. This can happen if a causal history that contained it was pruned, or if its request was applied twice.
+    /// Returns whether a superseded write may harmlessly reappear. This can happen if a causal history that
+    /// contained it was pruned, or if its request was applied twice.
     pub may_return: &'a dyn Fn(WriteId) -> bool,
 }
 
@@ -81,7 +84,8 @@ impl Verdict {
 
 /// Checks a history against `copies`, the final state of all replicas. The invariants are:
 ///
-/// - The replicas hold every acknowledged write, or a write whose client had seen it, directly or transitively.
+/// - The replicas hold every acknowledged write, or a write whose client had seen it, directly or
+///   transitively.
 /// - A version that an acknowledged write superseded does not reappear.
 /// - No sibling was written by a client that had seen another.
 /// - A refused write was not applied.

@@ -5,7 +5,8 @@ use std::fmt::Display;
 use crate::history::WriteId;
 use crate::judgement::Exemption;
 
-/// One violation found by a checker or an oracle. Fields that do not apply are `None`. Nodes and clients are numbered from 1.
+/// One violation found by a checker or an oracle. Fields that do not apply are `None`. Nodes and clients are
+/// numbered from 1.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Violation {
@@ -86,7 +87,8 @@ pub enum ViolationKind {
     StorePutAside,
     /// `node` fetched data that it had never lost.
     NeedlessRecovery,
-    /// The requests for `key` have no valid order. If `write` is set, the response to `request` is older than it.
+    /// The requests for `key` have no valid order. If `write` is set, the response to `request` is older than
+    /// it.
     NotLinearizable,
     /// A listing from `node` omits `key` although it has a value, or includes it although it has none.
     WrongListing,

@@ -36,7 +36,8 @@ pub struct Bucket {
     pub(crate) name: Bytes,
 }
 
-/// A group of buckets that share default properties. If it has a data type, all their values have that data type.
+/// A group of buckets that share default properties. If it has a data type, all their values have that data
+/// type.
 #[derive(Clone, Debug)]
 pub struct BucketType {
     pub(crate) client: Client,
@@ -44,7 +45,8 @@ pub struct BucketType {
 }
 
 impl BucketType {
-    /// Returns a handle for a bucket of this type. Sends no request, so it does not check that the type exists.
+    /// Returns a handle for a bucket of this type. Sends no request, so it does not check that the type
+    /// exists.
     pub fn bucket(&self, name: impl Into<Bytes>) -> Bucket {
         Bucket::new(self.client.clone(), Some(self.name.clone()), name.into())
     }
@@ -85,7 +87,8 @@ impl Bucket {
         Put::new(self.clone(), Some(key.into()), &content.into())
     }
 
-    /// Creates a request that writes a value under a new key, which the node generates and returns in [`PutResponse::key`](crate::PutResponse::key).
+    /// Creates a request that writes a value under a new key, which the node generates and returns in
+    /// [`PutResponse::key`](crate::PutResponse::key).
     pub fn put_new(&self, content: impl Into<Content>) -> Put {
         Put::new(self.clone(), None, &content.into())
     }

@@ -54,13 +54,16 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// Allows the client to reach its real nodes from another thread or a subprocess while `cartwheel-app` is simulating an application. By default, such requests fail with [`Error::Setup`]. Within a visit, the client is always simulated.
+    /// Allows the client to reach its real nodes from another thread or a subprocess while `cartwheel-app` is
+    /// simulating an application. By default, such requests fail with [`Error::Setup`]. Within a visit, the
+    /// client is always simulated.
     pub fn allow_real_nodes(mut self) -> Self {
         self.limits.allows_real_nodes = true;
         self
     }
 
-    /// Sets the maximum number of connections to each node. Additional requests wait for a free connection. The default is 64.
+    /// Sets the maximum number of connections to each node. Additional requests wait for a free connection.
+    /// The default is 64.
     pub fn connections_max(mut self, connections: usize) -> Self {
         self.limits.connections_max = connections;
         self
@@ -72,53 +75,61 @@ impl Builder {
         self
     }
 
-    /// Sets the timeout for connecting to a node, including TLS and authentication, after which the client tries another node. A failed node must also answer a ping within this time before it is used again. The default is 2 s, and only applies while there is another node left to try.
+    /// Sets the timeout for connecting to a node, including TLS and authentication, after which the client
+    /// tries another node. A failed node must also answer a ping within this time before it is used again.
+    /// The default is 2 s, and only applies while there is another node left to try.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.limits.connect_timeout = Some(timeout);
         self
     }
 
-    /// Sets how long a node may be silent before the client retries the request. Every byte sent or received resets the timer. The default is 10 s, and only applies while there is another node left to try.
+    /// Sets how long a node may be silent before the client retries the request. Every byte sent or received
+    /// resets the timer. The default is 10 s, and only applies while there is another node left to try.
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
         self.limits.attempt_timeout = Some(timeout);
         self
     }
 
-    /// Sets the timeout for a call, including all its requests and retries. Individual requests can override it. The default is 30 s.
+    /// Sets the timeout for a call, including all its requests and retries. Individual requests can override
+    /// it. The default is 30 s.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.limits.timeout = timeout;
         self
     }
 
-    /// Sets the maximum number of attempts per request, including the first. Must be at least 1. The default is 4.
+    /// Sets the maximum number of attempts per request, including the first. Must be at least 1. The default
+    /// is 4.
     pub fn attempts(mut self, attempts: u32) -> Self {
         self.limits.attempts = attempts;
         self
     }
 
-    /// Sets the delay before a retry. It doubles with each attempt, and is reduced by up to half at random. There is no delay if another node can take the request immediately. The default is 50 ms.
+    /// Sets the delay before a retry. It doubles with each attempt, and is reduced by up to half at random.
+    /// There is no delay if another node can take the request immediately. The default is 50 ms.
     pub fn backoff(mut self, pause: Duration) -> Self {
         self.limits.backoff = pause;
         self
     }
 
-    /// Uses TLS (`STARTTLS`) to connect to the nodes. Nodes with TLS also authenticate users, so a [`user`](Self::user) is
-    /// required too.
+    /// Uses TLS (`STARTTLS`) to connect to the nodes. Nodes with TLS also authenticate users, so a
+    /// [`user`](Self::user) is required too.
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// Sets the name and password of the user. The password is empty for a user that authenticates with a certificate.
-    /// A user requires [`tls`](Self::tls).
+    /// Sets the name and password of the user. The password is empty for a user that authenticates with a
+    /// certificate. A user requires [`tls`](Self::tls).
     pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
         self.user = Some((name.into(), password.into()));
         self
     }
 
-    /// Sets whether the nodes deduplicate writes by their [`RequestId`](crate::RequestId). Cartwheel nodes do, so the default is `true`.
+    /// Sets whether the nodes deduplicate writes by their [`RequestId`](crate::RequestId). Cartwheel nodes
+    /// do, so the default is `true`.
     ///
-    /// Set it to `false` for Riak nodes. The client then does not retry a counter update, or a put with a generated key, once a node may have received it.
+    /// Set it to `false` for Riak nodes. The client then does not retry a counter update, or a put with a
+    /// generated key, once a node may have received it.
     pub fn named_writes(mut self, named: bool) -> Self {
         self.named_writes = named;
         self
@@ -126,7 +137,8 @@ impl Builder {
 
     /// Creates the client, and checks that one of `nodes` responds.
     ///
-    /// Each node is given as `host:port`; the usual port is 8087. The client spreads its requests over all nodes, and fails over to the others if one fails.
+    /// Each node is given as `host:port`; the usual port is 8087. The client spreads its requests over all
+    /// nodes, and fails over to the others if one fails.
     ///
     /// # Errors
     ///
@@ -140,7 +152,8 @@ impl Builder {
         Ok(client)
     }
 
-    /// Creates the client without connecting: the first request opens a connection. Call this on a tokio runtime.
+    /// Creates the client without connecting: the first request opens a connection. Call this on a tokio
+    /// runtime.
     ///
     /// # Errors
     ///

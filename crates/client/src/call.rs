@@ -2,12 +2,21 @@
 //!
 //! A *read* may be sent to any node, any number of times.
 //!
-//! A *write* carries a [`RequestId`](crate::RequestId), which a node remembers after applying the write. If an attempt was sent but got no response, the write is *in doubt*: the node may have applied it. What happens next depends on the write:
+//! A *write* carries a [`RequestId`](crate::RequestId), which a node remembers after applying the write. If
+//! an attempt was sent but got no response, the write is *in doubt*: the node may have applied it. What
+//! happens next depends on the write:
 //!
-//! - If the nodes recognize the write by its ID, or applying it twice is harmless, the client retries on the same node. If that node is unreachable, or stays silent until the attempt times out, the client tries another node. Counter increments count once on any node. At worst, an object put creates a second sibling with the same value.
-//! - Otherwise the client does not retry, and fails with [`Fate::Unknown`]. An example is an increment on Riak nodes, which ignore IDs.
+//! - If the nodes recognize the write by its ID, or applying it twice is harmless, the client retries on the
+//!   same node. If that node is unreachable, or stays silent until the attempt times out, the client tries
+//!   another node. Counter increments count once on any node. At worst, an object put creates a second
+//!   sibling with the same value.
+//! - Otherwise the client does not retry, and fails with [`Fate::Unknown`]. An example is an increment on
+//!   Riak nodes, which ignore IDs.
 //!
-//! If the client generated the ID of a put or delete itself, each attempt carries the number of earlier attempts that are in doubt. The nodes let it supersede those, even if they arrive after the value was deleted. Such a write therefore also moves on from a node on which it has failed twice, because that node may be cut off from its peers.
+//! If the client generated the ID of a put or delete itself, each attempt carries the number of earlier
+//! attempts that are in doubt. The nodes let it supersede those, even if they arrive after the value was
+//! deleted. Such a write therefore also moves on from a node on which it has failed twice, because that node
+//! may be cut off from its peers.
 
 use std::io;
 use std::sync::Arc;
@@ -63,7 +72,8 @@ impl Call {
         Self { frame: encode(message), encode_retry: None, retry, timeout }
     }
 
-    /// Numbers the attempts. No other put or delete may use the same ID, because a numbered attempt would supersede it.
+    /// Numbers the attempts. No other put or delete may use the same ID, because a numbered attempt would
+    /// supersede it.
     pub fn number_attempts<M: CodedMessage>(&mut self, message: impl Fn(u32) -> M + Send + Sync + 'static) {
         self.encode_retry = Some(Box::new(move |in_doubt| encode(&message(in_doubt))));
     }
@@ -76,7 +86,12 @@ impl Call {
     }
 
     pub fn without_body(code: u8) -> Self {
-        Self { frame: encode_empty(code).freeze(), encode_retry: None, retry: RetryPolicy::Read, timeout: None }
+        Self {
+            frame: encode_empty(code).freeze(),
+            encode_retry: None,
+            retry: RetryPolicy::Read,
+            timeout: None,
+        }
     }
 
     /// Returns the fate of an attempt that was sent but got no response.
@@ -95,12 +110,14 @@ enum FailureKind {
     /// The request may be retried on any node.
     NotExecuted,
     MaybeExecuted,
-    /// The response timed out or had the wrong type. The node may have executed the request, but a retry does not have to use the same node.
+    /// The response timed out or had the wrong type. The node may have executed the request, but a retry does
+    /// not have to use the same node.
     NoResponse,
 }
 
 impl ClientInner {
-    /// Sends `call` until `read` accepts the first frame of a response. More frames may follow on the returned connection.
+    /// Sends `call` until `read` accepts the first frame of a response. More frames may follow on the
+    /// returned connection.
     pub async fn call<T>(
         &self,
         call: &Call,
@@ -158,7 +175,8 @@ impl ClientInner {
         }
     }
 
-    /// Returns the timeouts for an attempt. `silences` counts the earlier attempts whose node was silent or unreachable.
+    /// Returns the timeouts for an attempt. `silences` counts the earlier attempts whose node was silent or
+    /// unreachable.
     fn patience(&self, deadline: Deadline, attempt: u32, silences: usize) -> Patience {
         let has_other_node = |tried: usize| attempt < self.limits.attempts && tried < self.nodes.len();
         Patience {
@@ -171,7 +189,9 @@ impl ClientInner {
         }
     }
 
-    /// Selects the node for the next attempt: the available node with the fewest requests in flight, with ties broken round-robin. Selects `avoid` only if no other node is available. If none is, selects the node with the shortest backoff. Also pings the other failed nodes that are due.
+    /// Selects the node for the next attempt: the available node with the fewest requests in flight, with
+    /// ties broken round-robin. Selects `avoid` only if no other node is available. If none is, selects the
+    /// node with the shortest backoff. Also pings the other failed nodes that are due.
     fn choose_node(&self, avoid: Option<usize>) -> usize {
         let count = self.nodes.len();
         let first = self.selections.fetch_add(1, Ordering::Relaxed) % count;
@@ -186,7 +206,8 @@ impl ClientInner {
         chosen
     }
 
-    /// Returns the delay after an attempt: exponential backoff with jitter, so that clients that failed together do not all retry together.
+    /// Returns the delay after an attempt: exponential backoff with jitter, so that clients that failed
+    /// together do not all retry together.
     fn pause(&self, attempt: u32) -> Duration {
         let longest = self.limits.backoff.saturating_mul(1 << attempt.saturating_sub(1).min(8));
         let [random] = random_bytes();

@@ -18,7 +18,8 @@ use crate::error::Error;
 use crate::node::{Lease, Node};
 use crate::request_id::RequestId;
 
-/// A pool of connections to the nodes of one cluster. Cloning it is cheap, because all clones share the connections.
+/// A pool of connections to the nodes of one cluster. Cloning it is cheap, because all clones share the
+/// connections.
 ///
 /// ```
 /// # #[tokio::main]
@@ -124,7 +125,8 @@ impl Client {
         Ok(ServerInfo { node: text(response.node), version: text(response.server_version) })
     }
 
-    /// Returns the number of open but unused connections to each node, in the order in which the nodes were given.
+    /// Returns the number of open but unused connections to each node, in the order in which the nodes were
+    /// given.
     pub fn idle_connections(&self) -> Vec<usize> {
         self.inner.nodes.iter().map(|node| node.idle()).collect()
     }

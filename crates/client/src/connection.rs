@@ -58,7 +58,8 @@ impl From<io::Error> for ConnectError {
     }
 }
 
-/// The process and runtime that opened a connection, which only works there. A forked process would read its parent's responses, and a socket only wakes its task while its own runtime is running.
+/// The process and runtime that opened a connection, which only works there. A forked process would read its
+/// parent's responses, and a socket only wakes its task while its own runtime is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Owner {
     pub process: u32,
@@ -79,7 +80,8 @@ pub(crate) struct Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        // A forked process shares its parent's event queue, and dropping the socket would deregister it there.
+        // A forked process shares its parent's event queue, and dropping the socket would deregister it
+        // there.
         if self.owner.process != std::process::id() {
             std::mem::forget(self.take_stream());
         }
@@ -146,7 +148,8 @@ impl Connection {
     async fn expect(&mut self, request: &[u8], expected: u8, patience: Patience) -> Result<(), ConnectError> {
         let Frame { code, body } =
             self.exchange(request, patience).await.map_err(|error| match error.kind() {
-                // With TLS 1.3, this is the first point at which a node can report that it rejected the client's certificate.
+                // With TLS 1.3, this is the first point at which a node can report that it rejected the
+                // client's certificate.
                 io::ErrorKind::InvalidData => ConnectError::Rejected(format!("TLS: {error}")),
                 _ => ConnectError::Unreachable(error),
             })?;
@@ -175,9 +178,12 @@ impl Connection {
             }
             Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),
             // A node may reject a request and close the connection before it has received all of it.
-            Err(error) => {
-                self.receive(patience).await.ok().filter(|response| response.code == code::ERROR_RESP).ok_or(error)
-            }
+            Err(error) => self
+                .receive(patience)
+                .await
+                .ok()
+                .filter(|response| response.code == code::ERROR_RESP)
+                .ok_or(error),
         }
     }
 
@@ -203,7 +209,8 @@ impl Connection {
         }
     }
 
-    /// Returns whether an idle connection is unusable, because the node has closed it or sent unsolicited data.
+    /// Returns whether an idle connection is unusable, because the node has closed it or sent unsolicited
+    /// data.
     pub async fn is_stale(&mut self) -> bool {
         if self.buffer.has_remaining() {
             return true;

@@ -11,7 +11,8 @@ use crate::error::Error;
 
 /// A value with its media type, metadata, links and index entries.
 ///
-/// A `Content` that was read from a node can be written back. It keeps all its fields except those that the node sets, such as the modification time.
+/// A `Content` that was read from a node can be written back. It keeps all its fields except those that the
+/// node sets, such as the modification time.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Content(pub(crate) RpbContent);
 
@@ -27,7 +28,8 @@ pub struct Link {
 }
 
 impl Content {
-    /// Creates a value from raw bytes. Sets no character set, and does not check that the bytes match `content_type`.
+    /// Creates a value from raw bytes. Sets no character set, and does not check that the bytes match
+    /// `content_type`.
     pub fn new(value: impl Into<Bytes>, content_type: &str) -> Self {
         let content_type = Some(Bytes::copy_from_slice(content_type.as_bytes()));
         Self(RpbContent { value: value.into(), content_type, ..RpbContent::default() })
@@ -89,7 +91,8 @@ impl Content {
         self
     }
 
-    /// Returns the version's tag, a short identifier that the server generates, or `None` if this content was not read from a server.
+    /// Returns the version's tag, a short identifier that the server generates, or `None` if this content was
+    /// not read from a server.
     pub fn vtag(&self) -> Option<Cow<'_, str>> {
         self.0.vtag.as_deref().map(String::from_utf8_lossy)
     }
@@ -103,17 +106,20 @@ impl Content {
 
     /// Returns the time at which the version expires, or `None` if it never does.
     ///
-    /// A put of this content does not preserve the expiry. [`Bucket::update`](crate::Bucket::update) does, to the nearest second and according to the local clock, unless the bucket has a time to live.
+    /// A put of this content does not preserve the expiry. [`Bucket::update`](crate::Bucket::update) does, to
+    /// the nearest second and according to the local clock, unless the bucket has a time to live.
     pub fn expires(&self) -> Option<SystemTime> {
         SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(self.0.expires_at?))
     }
 
-    /// Returns `true` if this version is a tombstone, which has no value. [`Object::values`](crate::Object::values) skips tombstones.
+    /// Returns `true` if this version is a tombstone, which has no value.
+    /// [`Object::values`](crate::Object::values) skips tombstones.
     pub fn is_deleted(&self) -> bool {
         self.0.deleted == Some(true)
     }
 
-    /// Returns the user metadata field `name`. Names are case-sensitive. HTTP clients see the field as `X-Riak-Meta-NAME`.
+    /// Returns the user metadata field `name`. Names are case-sensitive. HTTP clients see the field as
+    /// `X-Riak-Meta-NAME`.
     pub fn meta(&self, name: impl AsRef<[u8]>) -> Option<&Bytes> {
         let found = self.0.usermeta.iter().find(|pair| pair.key == name.as_ref());
         found.and_then(|pair| pair.value.as_ref())
@@ -138,13 +144,15 @@ impl Content {
         pairs(&self.0.indexes)
     }
 
-    /// Adds an entry to the integer index `name`, given without its `_int` suffix. A key can have several entries in one index.
+    /// Adds an entry to the integer index `name`, given without its `_int` suffix. A key can have several
+    /// entries in one index.
     #[must_use]
     pub fn with_index_int(self, name: &str, value: i64) -> Self {
         self.with_index(format!("{name}_int"), value.to_string())
     }
 
-    /// Adds an entry to the binary index `name`, given without its `_bin` suffix. A key can have several entries in one index.
+    /// Adds an entry to the binary index `name`, given without its `_bin` suffix. A key can have several
+    /// entries in one index.
     #[must_use]
     pub fn with_index_bin(self, name: &str, value: impl Into<Bytes>) -> Self {
         self.with_index(format!("{name}_bin"), value)

@@ -1,8 +1,12 @@
 //! Data types (CRDTs): values that the cluster merges without the client's help.
 //!
-//! A handle collects operations. [`store`](DataType::store) sends them together, and [`fetch`](DataType::fetch) reads the value.
+//! A handle collects operations. [`store`](DataType::store) sends them together, and
+//! [`fetch`](DataType::fetch) reads the value.
 //!
-//! Removals (of an element or a field, and disabling a flag) only affect what the client has *read*. They need the context of a read, which the handle keeps from the last value that `fetch` or `store` returned. If the program has never called `fetch`, and removes something that the handle has not seen, `store` reads the value first.
+//! Removals (of an element or a field, and disabling a flag) only affect what the client has *read*. They
+//! need the context of a read, which the handle keeps from the last value that `fetch` or `store` returned.
+//! If the program has never called `fetch`, and removes something that the handle has not seen, `store` reads
+//! the value first.
 
 mod kind;
 mod map;
@@ -28,7 +32,8 @@ use crate::request_id::RequestId;
 
 /// A signed 64-bit number. Concurrent updates are added up.
 pub type Counter = DataType<CounterKind>;
-/// A collection of distinct byte strings. If an element is added and removed concurrently, it stays in the set.
+/// A collection of distinct byte strings. If an element is added and removed concurrently, it stays in the
+/// set.
 pub type Set = DataType<SetKind>;
 /// A map of counters, sets, registers, flags and maps.
 pub type Map = DataType<MapKind>;
@@ -37,7 +42,8 @@ pub type GSet = DataType<GSetKind>;
 /// A HyperLogLog: an estimate of the number of distinct elements.
 pub type Hll = DataType<HllKind>;
 
-/// A handle for a value of a data type: the value that was last read, and the operations that have not been sent yet.
+/// A handle for a value of a data type: the value that was last read, and the operations that have not been
+/// sent yet.
 ///
 /// ```
 /// # #[tokio::main]
@@ -63,9 +69,11 @@ pub struct DataType<K: Kind> {
     is_fetched: bool,
     pending: K::Ops,
     pending_id: Option<RequestId>,
-    /// The last ID that the program set, and the context of that update. With a newer context, a retry would also remove what was added in between.
+    /// The last ID that the program set, and the context of that update. With a newer context, a retry would
+    /// also remove what was added in between.
     last_named: Option<(RequestId, Option<Bytes>)>,
-    /// An update that was sent but not confirmed. The next [`store`](Self::store) first resends it with the same ID.
+    /// An update that was sent but not confirmed. The next [`store`](Self::store) first resends it with the
+    /// same ID.
     unconfirmed: Option<(DtUpdateReq, RetryPolicy)>,
     message: Options,
     timeout: Option<Duration>,
@@ -91,8 +99,8 @@ macro_rules! constructors {
                 DataType::new(self.clone(), Some(key.into()))
             }
 
-            /// Returns a handle for a new key, which the node generates in the first [`DataType::store`]. [`DataType::key`]
-            /// then returns the key.
+            /// Returns a handle for a new key, which the node generates in the first [`DataType::store`].
+            /// [`DataType::key`] then returns the key.
             pub fn $new_name(&self) -> $handle {
                 DataType::new(self.clone(), None)
             }
@@ -102,7 +110,8 @@ macro_rules! constructors {
 }
 
 constructors! {
-    /// Returns a handle for a counter. In buckets of the `default` type, this is a legacy Riak counter, which requires the `allow_mult` property.
+    /// Returns a handle for a counter. In buckets of the `default` type, this is a legacy Riak counter, which
+    /// requires the `allow_mult` property.
     counter, new_counter: Counter;
     /// Returns a handle for a set. The bucket type must have the data type `set`.
     set, new_set: Set;
@@ -137,12 +146,14 @@ impl<K: Kind> DataType<K> {
         self.key.as_ref()
     }
 
-    /// Returns the value from the last [`fetch`](Self::fetch) or [`store`](Self::store), or `None` if nothing has been read yet or the key does not exist.
+    /// Returns the value from the last [`fetch`](Self::fetch) or [`store`](Self::store), or `None` if nothing
+    /// has been read yet or the key does not exist.
     pub fn value(&self) -> Option<&K::Value> {
         self.last_value.as_ref()
     }
 
-    /// Returns how many primary replicas answered the last [`fetch`](Self::fetch). See [`Object::homes`](crate::Object::homes).
+    /// Returns how many primary replicas answered the last [`fetch`](Self::fetch). See
+    /// [`Object::homes`](crate::Object::homes).
     pub fn homes(&self) -> Option<u32> {
         self.homes
     }
@@ -152,7 +163,8 @@ impl<K: Kind> DataType<K> {
         &mut self.pending
     }
 
-    /// Sets the ID of the next update that [`store`](Self::store) sends. Use this to retry an increment with another handle, for example after a restart. Different updates need different IDs.
+    /// Sets the ID of the next update that [`store`](Self::store) sends. Use this to retry an increment with
+    /// another handle, for example after a restart. Different updates need different IDs.
     pub fn request_id(&mut self, id: RequestId) -> &mut Self {
         self.pending_id = Some(id);
         self
@@ -184,7 +196,8 @@ impl<K: Kind> DataType<K> {
         /// Sets the timeout for each `fetch` or `store`, including all its requests and retries.
         #[must_use]
         timeout: timeout,
-        /// Sets how long after an update the entire value expires, rounded up to whole seconds. Zero means no expiry.
+        /// Sets how long after an update the entire value expires, rounded up to whole seconds. Zero means no
+        /// expiry.
         #[must_use]
         ttl: seconds,
     }
@@ -193,7 +206,8 @@ impl<K: Kind> DataType<K> {
     ///
     /// # Errors
     ///
-    /// Fails like a [`Get`](crate::Get), and with [`Error::WrongType`] if the bucket has a different data type.
+    /// Fails like a [`Get`](crate::Get), and with [`Error::WrongType`] if the bucket has a different data
+    /// type.
     pub async fn fetch(&mut self) -> Result<Option<&K::Value>, Error> {
         self.read(&self.bucket.client.clone(), Fill::Default).await?;
         self.is_fetched = true;
@@ -228,15 +242,24 @@ impl<K: Kind> DataType<K> {
 
     /// Sends the pending operations, and returns the resulting value.
     ///
-    /// The operations are applied atomically. If there are none, this reads the value unless it has already been read.
+    /// The operations are applied atomically. If there are none, this reads the value unless it has already
+    /// been read.
     ///
     /// # Errors
     ///
-    /// Fails like a [`Put`](crate::Put), with [`Error::WrongType`] if the bucket has a different data type, and with [`Error::NotPresent`] if something to be removed does not exist. Increments whose sum overflows `i64` are rejected. [`Error::CounterTooLarge`] means that the operations were applied, and the handle has dropped them.
+    /// Fails like a [`Put`](crate::Put), with [`Error::WrongType`] if the bucket has a different data type,
+    /// and with [`Error::NotPresent`] if something to be removed does not exist. Increments whose sum
+    /// overflows `i64` are rejected. [`Error::CounterTooLarge`] means that the operations were applied, and
+    /// the handle has dropped them.
     ///
-    /// After any other error, the handle keeps the operations, so `store` can be called again. If they may already have been applied, they are resent with the same ID, so that nodes that remember the ID do not apply them twice. Until a node confirms them, all errors have [`Fate::Unknown`]. Use [`discard`](Self::discard) to drop the operations.
+    /// After any other error, the handle keeps the operations, so `store` can be called again. If they may
+    /// already have been applied, they are resent with the same ID, so that nodes that remember the ID do not
+    /// apply them twice. Until a node confirms them, all errors have [`Fate::Unknown`]. Use
+    /// [`discard`](Self::discard) to drop the operations.
     ///
-    /// There is one exception. If the nodes do not remember IDs (see [`named_writes`](crate::Builder::named_writes)), the handle drops operations that may have been applied and are not idempotent. The program then has to find out whether they were applied.
+    /// There is one exception. If the nodes do not remember IDs (see
+    /// [`named_writes`](crate::Builder::named_writes)), the handle drops operations that may have been
+    /// applied and are not idempotent. The program then has to find out whether they were applied.
     pub async fn store(&mut self) -> Result<Option<&K::Value>, Error> {
         let client = self.bucket.client.within(self.timeout);
         if let Some((message, retry)) = self.unconfirmed.clone() {
@@ -285,7 +308,8 @@ impl<K: Kind> DataType<K> {
             return Err(Error::Refused("w is 0, but a quorum must be at least 1".to_owned()));
         }
         let context = self.context_for_pending(client).await?;
-        // Nodes that do not remember write IDs would count an increment once per attempt, and generate a new key each time.
+        // Nodes that do not remember write IDs would count an increment once per attempt, and generate a new
+        // key each time.
         let remembers_ids = self.bucket.client.inner.named_writes;
         let is_repeatable = remembers_ids || (self.key.is_some() && !K::adds_up(&self.pending));
         let retry = if is_repeatable { RetryPolicy::PreferSameNode } else { RetryPolicy::Never };
@@ -308,8 +332,7 @@ impl<K: Kind> DataType<K> {
         let pending = std::mem::take(&mut self.pending);
         let id = self.pending_id.take();
         // Set this before sending, because the caller may drop this future before the response arrives.
-        let resend =
-            DtUpdateReq { attempt: message.request_id.is_some().then_some(1), ..message.clone() };
+        let resend = DtUpdateReq { attempt: message.request_id.is_some().then_some(1), ..message.clone() };
         self.unconfirmed = (retry != RetryPolicy::Never).then_some((resend, retry));
         self.send(client, &message, retry).await.inspect_err(|error| {
             if error.fate() == Fate::NotDone {
@@ -403,7 +426,8 @@ impl GSet {
 }
 
 impl Hll {
-    /// Counts an element in the next [`store`](DataType::store). An element that was counted before changes nothing.
+    /// Counts an element in the next [`store`](DataType::store). An element that was counted before changes
+    /// nothing.
     pub fn add(&mut self, element: impl Into<Bytes>) -> &mut Self {
         self.pending.add(element);
         self

@@ -7,8 +7,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::error::{Error, Fate};
 
-/// The longest time that the client waits for anything. Longer durations, such as `Duration::MAX`, would overflow an
-/// [`Instant`].
+/// The longest time that the client waits for anything. Longer durations, such as `Duration::MAX`, would
+/// overflow an [`Instant`].
 const WAIT_MAX: Duration = Duration::from_hours(24 * 365 * 30);
 
 pub(crate) fn instant_after(limit: Duration) -> Instant {

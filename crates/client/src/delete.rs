@@ -12,7 +12,8 @@ use crate::object::Context;
 use crate::options::{awaited, setters};
 use crate::request_id::RequestId;
 
-/// A request to delete a key; `await` it to send it. Options that are not set come from the bucket's properties.
+/// A request to delete a key; `await` it to send it. Options that are not set come from the bucket's
+/// properties.
 #[derive(Clone, Debug)]
 #[must_use = "a request does nothing unless it is awaited"]
 pub struct Delete {
@@ -20,7 +21,8 @@ pub struct Delete {
     message: RpbDelReq,
     timeout: Option<Duration>,
     id: Option<RequestId>,
-    /// Whether `context` was called. `vclock` cannot show that, because reading a missing key returns no context.
+    /// Whether `context` was called. `vclock` cannot show that, because reading a missing key returns no
+    /// context.
     follows_read: bool,
 }
 
@@ -38,8 +40,8 @@ impl Delete {
     setters! {
         /// Sets RW: the default for both R and W.
         rw: quorum,
-        /// Sets R: the number of replicas that must respond to the read. The client reads the key first if the delete has no
-        /// context.
+        /// Sets R: the number of replicas that must respond to the read. The client reads the key first if
+        /// the delete has no context.
         r: quorum,
         /// Sets PR: how many of the replicas that respond to the read must be primary replicas.
         pr: quorum,
@@ -59,7 +61,9 @@ impl Delete {
 
     /// Sets the context of the caller's last read.
     ///
-    /// The delete only removes the versions that this context covers, so later writes by other clients survive. `None` is the context of a missing key, and covers nothing. If this method is not called, the client reads the key first, and deletes what that read found.
+    /// The delete only removes the versions that this context covers, so later writes by other clients
+    /// survive. `None` is the context of a missing key, and covers nothing. If this method is not called, the
+    /// client reads the key first, and deletes what that read found.
     pub fn context(mut self, context: impl Into<Option<Context>>) -> Self {
         self.message.vclock = context.into().map(|context| context.0);
         self.follows_read = true;
@@ -68,7 +72,8 @@ impl Delete {
 
     /// Sets the ID of this delete, for programs that retry it themselves after the client has failed.
     ///
-    /// Such a program must also pass the same [`context`](Self::context) each time. Otherwise, the retry reads the key again, and also removes what other clients have written in the meantime.
+    /// Such a program must also pass the same [`context`](Self::context) each time. Otherwise, the retry
+    /// reads the key again, and also removes what other clients have written in the meantime.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.id = Some(id);
         self
@@ -78,7 +83,8 @@ impl Delete {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. [`Error::fate`] reports whether the key may have been deleted. Deleting a missing key is not an error.
+    /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. [`Error::fate`]
+    /// reports whether the key may have been deleted. Deleting a missing key is not an error.
     pub async fn send(mut self) -> Result<(), Error> {
         if self.message.vclock.is_none() {
             if self.follows_read {
@@ -88,13 +94,15 @@ impl Delete {
             self.message.vclock = match self.read_context().await {
                 Ok(None) => return Ok(()),
                 Ok(context) => context,
-                // The node will not return the key, for example because the user may only delete. It can still read the key itself.
+                // The node will not return the key, for example because the user may only delete. It can
+                // still read the key itself.
                 Err(Error::Denied(_) | Error::Failed { .. }) => None,
                 Err(error) => return Err(error),
             };
         }
         let Self { bucket, mut message, timeout, id, .. } = self;
-        // Without a context, each attempt would delete what it finds, including later writes of other clients.
+        // Without a context, each attempt would delete what it finds, including later writes of other
+        // clients.
         let retry = if message.vclock.is_some() { RetryPolicy::PreferSameNode } else { RetryPolicy::Never };
         message.request_id = bucket.client.write_id(id);
         let mut call = Call::new(&message, retry, timeout);
@@ -121,7 +129,8 @@ impl Delete {
             ..RpbGetReq::default()
         };
         match self.read(&message).await {
-            // A delete is a write, so one replica is enough if R nodes are unreachable, unless the caller set R explicitly.
+            // A delete is a write, so one replica is enough if R nodes are unreachable, unless the caller set
+            // R explicitly.
             Err(Error::QuorumUnmet { .. }) if message.r.is_none() => {
                 self.read(&RpbGetReq { r: Some(1), notfound_ok: Some(false), ..message }).await
             }

@@ -48,7 +48,8 @@ pub enum Error {
     /// The user does not have permission for this request. The request had no effect.
     #[error("{0}")]
     Denied(String),
-    /// The node rejected the request as invalid, for example because of a quorum above N, an empty key, or an index without a type. The request had no effect.
+    /// The node rejected the request as invalid, for example because of a quorum above N, an empty key, or an
+    /// index without a type. The request had no effect.
     #[error("refused: {0}")]
     Refused(String),
     /// The bucket type does not exist. The request had no effect.
@@ -57,7 +58,8 @@ pub enum Error {
     /// The bucket type has a different data type. The request had no effect.
     #[error("wrong data type: {0}")]
     WrongType(String),
-    /// The operation removes something that the set or map does not contain. No part of the operation was applied.
+    /// The operation removes something that the set or map does not contain. No part of the operation was
+    /// applied.
     #[error("cannot remove what is not present: {0}")]
     NotPresent(String),
     /// The condition of a write did not hold. Nothing was written.
@@ -66,10 +68,12 @@ pub enum Error {
     /// The nodes are overloaded. The request had no effect.
     #[error("overloaded: {0}")]
     Overloaded(String),
-    /// The nodes are not serving requests, because they are not yet, or no longer, members of the cluster. The request had no effect.
+    /// The nodes are not serving requests, because they are not yet, or no longer, members of the cluster.
+    /// The request had no effect.
     #[error("not serving requests: {0}")]
     NotServing(String),
-    /// Fewer replicas responded than the request required. A write may still have reached some replicas, from which it will spread to the others.
+    /// Fewer replicas responded than the request required. A write may still have reached some replicas, from
+    /// which it will spread to the others.
     #[error("{quorum} not met: {got} of {needed}")]
     QuorumUnmet {
         /// The name of the quorum: `r`, `pr`, `w`, `pw`, `dw` or `node_confirms`.
@@ -99,7 +103,9 @@ pub enum Error {
         /// Whether the request may have changed the data.
         fate: Fate,
     },
-    /// A data type update was applied, but the node cannot return the value because a counter in it overflows `i64`. The update must not be retried, so its fate is [`Fate::Unknown`], as for every write that is not safe to retry.
+    /// A data type update was applied, but the node cannot return the value because a counter in it overflows
+    /// `i64`. The update must not be retried, so its fate is [`Fate::Unknown`], as for every write that is
+    /// not safe to retry.
     #[error("{0}")]
     CounterTooLarge(String),
     /// The node reported an error that this client does not recognize.
@@ -143,7 +149,9 @@ pub enum Error {
 pub enum Fate {
     /// The data is unchanged, so it is safe to retry the request.
     NotDone,
-    /// The write may have been applied on some or all replicas, or may still be applied later. If it is retried with the same [`RequestId`](crate::RequestId), a node that has already applied it does not apply it again, as long as that node remembers the ID.
+    /// The write may have been applied on some or all replicas, or may still be applied later. If it is
+    /// retried with the same [`RequestId`](crate::RequestId), a node that has already applied it does not
+    /// apply it again, as long as that node remembers the ID.
     Unknown,
 }
 
@@ -198,7 +206,8 @@ impl Error {
         }
     }
 
-    /// Returns this error with [`Fate::Unknown`], because an earlier attempt may have been applied. A later attempt's error cannot rule that out.
+    /// Returns this error with [`Fate::Unknown`], because an earlier attempt may have been applied. A later
+    /// attempt's error cannot rule that out.
     pub(crate) fn with_unknown_fate(mut self) -> Self {
         match &mut self {
             Self::QuorumUnmet { fate, .. }
@@ -213,7 +222,8 @@ impl Error {
     }
 }
 
-/// Splits an Erlang term such as `{pr_val_unsatisfied,2,1}` into the quorum, the required number and the actual number.
+/// Splits an Erlang term such as `{pr_val_unsatisfied,2,1}` into the quorum, the required number and the
+/// actual number.
 fn unmet_quorum(term: &str) -> Option<(String, u32, u32)> {
     let (name, numbers) = term.strip_prefix('{')?.strip_suffix('}')?.split_once("_val_unsatisfied,")?;
     let (needed, got) = numbers.split_once(',')?;

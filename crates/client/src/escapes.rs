@@ -1,6 +1,7 @@
 //! Keeps the threads and processes of a simulated application from reaching real nodes.
 //!
-//! Only the run's own thread has a simulated world. A request from any other thread would go to the addresses that its client was given, which may be production nodes.
+//! Only the run's own thread has a simulated world. A request from any other thread would go to the addresses
+//! that its client was given, which may be production nodes.
 
 use std::backtrace::Backtrace;
 use std::fs;
@@ -76,7 +77,8 @@ fn is_run_thread(thread: &Path) -> bool {
     fs::read_to_string(thread.join("comm")).is_ok_and(|name| name.trim_end() == RUN_THREAD)
 }
 
-/// Safe Rust cannot set an environment variable for a run's subprocesses, so they look for the thread that started them instead.
+/// Safe Rust cannot set an environment variable for a run's subprocesses, so they look for the thread that
+/// started them instead.
 fn has_run_as_ancestor() -> bool {
     let parent_of = |process: &String| {
         let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;

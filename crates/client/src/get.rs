@@ -10,7 +10,8 @@ use crate::error::Error;
 use crate::object::{Context, Object};
 use crate::options::{awaited, setters};
 
-/// A request to read a key; `await` it to send it. Options that are not set come from the bucket's properties.
+/// A request to read a key; `await` it to send it. Options that are not set come from the bucket's
+/// properties.
 #[derive(Clone, Debug)]
 #[must_use = "a request does nothing unless it is awaited"]
 pub struct Get {
@@ -38,7 +39,8 @@ impl Get {
         r: quorum,
         /// Sets PR: how many of the replicas that respond must be primary replicas.
         pr: quorum,
-        /// Sets whether to return "not found" as soon as a majority of the primary replicas do not have the key. Only applies if `notfound_ok` is `false`.
+        /// Sets whether to return "not found" as soon as a majority of the primary replicas do not have the
+        /// key. Only applies if `notfound_ok` is `false`.
         basic_quorum: switch,
         /// Sets whether a primary replica that does not have the key counts towards the quorum.
         notfound_ok: switch,
@@ -58,8 +60,8 @@ impl Get {
         self
     }
 
-    /// Requests the object only if it differs from what `context` covers. Otherwise the result has [`Object::is_unchanged`]
-    /// set, and no siblings.
+    /// Requests the object only if it differs from what `context` covers. Otherwise the result has
+    /// [`Object::is_unchanged`] set, and no siblings.
     pub fn if_modified(mut self, context: Context) -> Self {
         self.message.if_modified = Some(context.0);
         self
@@ -67,7 +69,8 @@ impl Get {
 
     /// Marks this read as part of a read-modify-write.
     ///
-    /// In a single-value bucket, the write would discard any value that the read missed. So in such buckets, fallbacks that do not have the key do not count towards the quorum.
+    /// In a single-value bucket, the write would discard any value that the read missed. So in such buckets,
+    /// fallbacks that do not have the key do not count towards the quorum.
     pub fn for_update(mut self) -> Self {
         self.message.set_fill(Fill::WithSiblings);
         self
@@ -82,7 +85,8 @@ impl Get {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. Reading a missing key is not an error.
+    /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. Reading a missing
+    /// key is not an error.
     pub async fn send(self) -> Result<Object, Error> {
         let Self { bucket, message, timeout } = self;
         let known_context = message.if_modified.clone();

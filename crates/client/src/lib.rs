@@ -36,16 +36,15 @@
 //! # }
 //! ```
 //!
-//! Start with a [`Client`]. It keeps connections to all the given nodes, spreads requests over them, and fails over if one goes down. A [`Bucket`] creates requests. Each request is a builder with setters such as `.r(2)` or `.timeout(..)`; `await` it to send it.
+//! Start with a [`Client`]. It keeps connections to all the given nodes, spreads requests over them, and
+//! fails over if one goes down. A [`Bucket`] creates requests. Each request is a builder with setters such as
+//! `.r(2)` or `.timeout(..)`; `await` it to send it.
 //!
 //! - [`Counter`], [`Set`], [`Map`], [`GSet`] and [`Hll`] are handles for data types.
 //! - [`Query`] and [`Listing`] find keys.
 //! - [`Props`] contains the properties of a bucket.
 //! - [`Tls`] is needed for nodes that authenticate their users.
-#![cfg_attr(
-    feature = "testing",
-    doc = "- [`testing`] runs an in-process cluster of real nodes, for tests."
-)]
+#![cfg_attr(feature = "testing", doc = "- [`testing`] runs an in-process cluster of real nodes, for tests.")]
 #![cfg_attr(
     not(feature = "testing"),
     doc = "- The `testing` feature adds an in-process cluster of real nodes, for tests."
@@ -53,7 +52,10 @@
 //!
 //! # Errors and retries
 //!
-//! The client retries failed requests with backoff, making up to [`Builder::attempts`] attempts within [`Builder::timeout`]. Each write carries a [`RequestId`] that stays the same across attempts, so a node that has already applied the write does not apply it again. [`Error::fate`] reports whether a failed write may have been applied. For details and limitations, see `docs/use/client.md`.
+//! The client retries failed requests with backoff, making up to [`Builder::attempts`] attempts within
+//! [`Builder::timeout`]. Each write carries a [`RequestId`] that stays the same across attempts, so a node
+//! that has already applied the write does not apply it again. [`Error::fate`] reports whether a failed write
+//! may have been applied. For details and limitations, see `docs/use/client.md`.
 
 #![warn(missing_docs)]
 

@@ -26,11 +26,14 @@ use crate::options::to_milliseconds;
 /// A node's default timeout for a listing.
 const NODE_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// A [`Stream`] of keys, buckets or index entries. To consume it without a stream library, use [`next`](Self::next) or [`all`](Self::all).
+/// A [`Stream`] of keys, buckets or index entries. To consume it without a stream library, use
+/// [`next`](Self::next) or [`all`](Self::all).
 ///
-/// The stream ends after the first error. The items before the error are valid, but others may be missing. Dropping a listing before its end closes its connection.
+/// The stream ends after the first error. The items before the error are valid, but others may be missing.
+/// Dropping a listing before its end closes its connection.
 ///
-/// The timeout applies to [`all`](Self::all) as a whole. When streaming, it applies to each wait for more items.
+/// The timeout applies to [`all`](Self::all) as a whole. When streaming, it applies to each wait for more
+/// items.
 pub struct Listing<T> {
     items: Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>,
     timeout: Duration,
@@ -44,8 +47,8 @@ impl<T: Send + Sync + 'static> Listing<T> {
         Self { items: Box::pin(parts.map_ok(|items| iter(items).map(Ok)).try_flatten()), timeout }
     }
 
-    /// Creates a listing from the response to `call`. The response consists of messages of type `A`. `part` returns the
-    /// items of a message, and whether it is the last one.
+    /// Creates a listing from the response to `call`. The response consists of messages of type `A`. `part`
+    /// returns the items of a message, and whether it is the last one.
     pub(crate) fn from_call<A: CodedMessage + Default + 'static>(
         client: Client,
         call: Call,
@@ -80,7 +83,8 @@ impl<T: Send + Sync + 'static> Listing<T> {
     ///
     /// # Errors
     ///
-    /// Returns the first error, such as a timeout or a broken connection, and discards the items received before it.
+    /// Returns the first error, such as a timeout or a broken connection, and discards the items received
+    /// before it.
     pub async fn all(self) -> Result<Vec<T>, Error> {
         let deadline = Deadline::after(self.timeout);
         timeout_at(deadline.at, self.items.try_collect()).await.map_err(|_| deadline.error(Fate::NotDone))?
@@ -95,7 +99,8 @@ impl<T> Stream for Listing<T> {
     }
 }
 
-/// Receives the next message of a response in progress. Failures are not retried, because another node would start from the beginning.
+/// Receives the next message of a response in progress. Failures are not retried, because another node would
+/// start from the beginning.
 async fn next_message<A: CodedMessage + Default>(
     mut lease: Lease,
     patience: Patience,
@@ -115,8 +120,8 @@ pub(crate) fn node_timeout_ms(client: &Client) -> Option<u32> {
 }
 
 impl Bucket {
-    /// Lists all keys of the bucket, in no particular order. This is expensive, because every node scans all its data. Avoid it
-    /// in regular operation.
+    /// Lists all keys of the bucket, in no particular order. This is expensive, because every node scans all
+    /// its data. Avoid it in regular operation.
     pub fn keys(&self) -> Listing<Bytes> {
         let message = RpbListKeysReq {
             bucket: self.name.clone(),
@@ -130,8 +135,8 @@ impl Bucket {
 }
 
 impl BucketType {
-    /// Lists all buckets of this type that contain keys, in no particular order. This is expensive, because every node scans
-    /// all its data.
+    /// Lists all buckets of this type that contain keys, in no particular order. This is expensive, because
+    /// every node scans all its data.
     pub fn buckets(&self) -> Listing<Bytes> {
         let bucket_type = Some(self.name.clone()).filter(|name| name.as_ref() != b"default");
         let message =

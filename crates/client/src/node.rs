@@ -15,7 +15,8 @@ use crate::deadline::{Deadline, Patience, instant_after};
 #[cfg(test)]
 mod tests;
 
-/// The delay between a node's failure and the next ping. Starts at the minimum, and doubles with each consecutive failure up to the maximum.
+/// The delay between a node's failure and the next ping. Starts at the minimum, and doubles with each
+/// consecutive failure up to the maximum.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
@@ -40,11 +41,12 @@ struct State {
     backoff: Duration,
 }
 
-/// A connection that is reserved for one request. Dropping the lease closes the connection; [`release`](Self::release)
-/// returns it to the pool.
+/// A connection that is reserved for one request. Dropping the lease closes the connection;
+/// [`release`](Self::release) returns it to the pool.
 pub(crate) struct Lease {
     pub connection: Connection,
-    /// Whether the connection came from the pool. The node may have closed it while it was idle, so a failure does not mean that the node is down.
+    /// Whether the connection came from the pool. The node may have closed it while it was idle, so a failure
+    /// does not mean that the node is down.
     pub is_reused: bool,
     node: Arc<Node>,
     _permit: OwnedSemaphorePermit,
@@ -68,7 +70,8 @@ impl Node {
         }
     }
 
-    /// Leases an idle connection from the pool, or opens a new one. Waits if the maximum number of connections is in use.
+    /// Leases an idle connection from the pool, or opens a new one. Waits if the maximum number of
+    /// connections is in use.
     pub async fn lease(self: &Arc<Self>, patience: Patience) -> Result<Lease, ConnectError> {
         let permit = patience.wait(Arc::clone(&self.permits).acquire_owned()).await;
         // The semaphore is never closed, so the second error cannot occur.
@@ -80,7 +83,8 @@ impl Node {
         }
         let opening = Connection::open(&self.address, self.credentials.as_ref(), patience);
         let opened = patience.for_connect().wait(opening).await.unwrap_or_else(|error| Err(error.into()));
-        // A connection does not prove that the node is available: the kernel accepts it even if the process hangs.
+        // A connection does not prove that the node is available: the kernel accepts it even if the process
+        // hangs.
         let connection = opened.inspect_err(|error| {
             // An overloaded node still serves the connections that it has accepted, so they stay in the pool.
             if !matches!(error, ConnectError::Overloaded(_)) {
@@ -189,7 +193,8 @@ impl RequestGuard<'_> {
 impl Drop for RequestGuard<'_> {
     fn drop(&mut self) {
         self.node.requests.fetch_sub(1, Ordering::Relaxed);
-        // If the program always drops its requests before they time out, this is the only sign that the node is silent.
+        // If the program always drops its requests before they time out, this is the only sign that the node
+        // is silent.
         if !self.has_ended {
             let mut state = self.node.state();
             state.backoff = state.backoff.max(BACKOFF_MIN);

@@ -6,7 +6,8 @@ use serde::de::DeserializeOwned;
 use crate::content::Content;
 use crate::error::Error;
 
-/// An opaque token for the versions of a key that a client has read. Send it with the next write to replace exactly those versions. The bytes are the value of the `X-Riak-Vclock` HTTP header before base64 encoding.
+/// An opaque token for the versions of a key that a client has read. Send it with the next write to replace
+/// exactly those versions. The bytes are the value of the `X-Riak-Vclock` HTTP header before base64 encoding.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Context(pub Bytes);
 
@@ -14,13 +15,17 @@ pub struct Context(pub Bytes);
 #[derive(Clone, Debug, Default, Eq)]
 #[non_exhaustive]
 pub struct Object {
-    /// The current versions, including tombstones. Empty if the nodes have no version of the key. There are several if clients wrote the key without seeing each other's writes.
+    /// The current versions, including tombstones. Empty if the nodes have no version of the key. There are
+    /// several if clients wrote the key without seeing each other's writes.
     pub siblings: Vec<Content>,
     /// The context of these versions, or `None` if there are no versions.
     pub context: Option<Context>,
-    /// Whether the key still has the versions that were passed to [`if_modified`](crate::Get::if_modified). If so, `siblings` is empty.
+    /// Whether the key still has the versions that were passed to [`if_modified`](crate::Get::if_modified).
+    /// If so, `siblings` is empty.
     pub is_unchanged: bool,
-    /// The number of primary replicas (*homes*) among the nodes that formed the get's quorum. If it is below R, fallbacks stood in for primary replicas, and the object may be stale. `None` if the node did not report it, or if the object was returned by a write.
+    /// The number of primary replicas (*homes*) among the nodes that formed the get's quorum. If it is below
+    /// R, fallbacks stood in for primary replicas, and the object may be stale. `None` if the node did not
+    /// report it, or if the object was returned by a write.
     pub homes: Option<u32>,
 }
 

@@ -12,8 +12,8 @@ pub(crate) fn to_seconds(time: Duration) -> u32 {
     u32::try_from(time.as_nanos().div_ceil(1_000_000_000)).unwrap_or(u32::MAX)
 }
 
-/// Defines a setter for each option of a request. The name of the option is also the name of its field in the message; the kind
-/// (`quorum`, `switch`, `count`, `seconds` or `timeout`) determines the parameter.
+/// Defines a setter for each option of a request. The name of the option is also the name of its field in the
+/// message; the kind (`quorum`, `switch`, `count`, `seconds` or `timeout`) determines the parameter.
 macro_rules! setters {
     ($($(#[$doc:meta])* $name:ident: $kind:tt),+ $(,)?) => {
         $(setters!(@ $(#[$doc])* $name $kind);)+

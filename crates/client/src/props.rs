@@ -10,7 +10,8 @@ use crate::call::{Call, RetryPolicy};
 use crate::error::Error;
 use crate::quorum::Quorum;
 
-/// The settings of a bucket or a bucket type. A request that sets properties changes only those that are `Some`.
+/// The settings of a bucket or a bucket type. A request that sets properties changes only those that are
+/// `Some`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Props {
     /// N, the number of replicas of each key.
@@ -31,16 +32,18 @@ pub struct Props {
     pub dw: Option<Quorum>,
     /// The default R and W for a delete.
     pub rw: Option<Quorum>,
-    /// Whether a read returns "not found" as soon as a majority of the primary replicas do not have the key. Only applies if `notfound_ok` is `false`.
+    /// Whether a read returns "not found" as soon as a majority of the primary replicas do not have the key.
+    /// Only applies if `notfound_ok` is `false`.
     pub basic_quorum: Option<bool>,
     /// Whether a primary replica that does not have the key counts towards a read's quorum.
     pub notfound_ok: Option<bool>,
-    /// The data type of the values: `counter`, `set`, `map`, `gset` or `hll`. It cannot change after the bucket type has been
-    /// created.
+    /// The data type of the values: `counter`, `set`, `map`, `gset` or `hll`. It cannot change after the
+    /// bucket type has been created.
     pub datatype: Option<String>,
     /// Whether clients promise to write each key only once. Can only be set when a bucket type is created.
     pub write_once: Option<bool>,
-    /// The precision of HyperLogLogs, from 4 to 16; the default is 14. Higher values give better estimates. Once set, it can only be reduced.
+    /// The precision of HyperLogLogs, from 4 to 16; the default is 14. Higher values give better estimates.
+    /// Once set, it can only be reduced.
     pub hll_precision: Option<u8>,
     /// The default time to live of subsequent writes, in seconds. Zero means no expiry.
     pub ttl: Option<u32>,
@@ -97,7 +100,8 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user lacks the permission.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user
+    /// lacks the permission.
     pub async fn props(&self) -> Result<Props, Error> {
         let message = RpbGetBucketReq { bucket: self.name.clone(), bucket_type: self.bucket_type.clone() };
         let call = Call::new(&message, RetryPolicy::Read, None);
@@ -109,7 +113,8 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Refused`] if a property is invalid.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Refused`] if a property
+    /// is invalid.
     pub async fn set_props(&self, props: &Props) -> Result<(), Error> {
         let message = RpbSetBucketReq {
             bucket: self.name.clone(),
@@ -124,7 +129,8 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user lacks the permission.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user
+    /// lacks the permission.
     pub async fn reset_props(&self) -> Result<(), Error> {
         let message = RpbResetBucketReq { bucket: self.name.clone(), bucket_type: self.bucket_type.clone() };
         let call = Call::new(&message, RetryPolicy::PreferSameNode, None);
@@ -137,7 +143,8 @@ impl BucketType {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user lacks the permission.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Denied`] if the user
+    /// lacks the permission.
     pub async fn props(&self) -> Result<Props, Error> {
         let message = RpbGetBucketTypeReq { bucket_type: self.name.clone() };
         let call = Call::new(&message, RetryPolicy::Read, None);
@@ -145,11 +152,13 @@ impl BucketType {
         Ok(Props::from_message(&response.props))
     }
 
-    /// Sets the properties that are `Some`. The type must already exist; operators create types with `cartwheel admin bucket-type`.
+    /// Sets the properties that are `Some`. The type must already exist; operators create types with
+    /// `cartwheel admin bucket-type`.
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Refused`] if a property is invalid.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::Refused`] if a property
+    /// is invalid.
     pub async fn set_props(&self, props: &Props) -> Result<(), Error> {
         let message = RpbSetBucketTypeReq { bucket_type: self.name.clone(), props: props.message() };
         let call = Call::new(&message, RetryPolicy::PreferSameNode, None);

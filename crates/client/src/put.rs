@@ -12,7 +12,8 @@ use crate::object::{Context, Object};
 use crate::options::{awaited, setters};
 use crate::request_id::RequestId;
 
-/// A request to write a key; `await` it to send it. Options that are not set come from the bucket's properties.
+/// A request to write a key; `await` it to send it. Options that are not set come from the bucket's
+/// properties.
 #[derive(Clone, Debug)]
 #[must_use = "a request does nothing unless it is awaited"]
 pub struct Put {
@@ -20,7 +21,8 @@ pub struct Put {
     message: RpbPutReq,
     timeout: Option<Duration>,
     id: Option<RequestId>,
-    /// Whether `context` was called. `vclock` cannot show that, because reading a missing key returns no context.
+    /// Whether `context` was called. `vclock` cannot show that, because reading a missing key returns no
+    /// context.
     follows_read: bool,
 }
 
@@ -30,7 +32,8 @@ pub struct Put {
 pub struct PutResponse {
     /// The key that was written, which the node generates if the request had none.
     pub key: Bytes,
-    /// The object after the write, if [`return_body`](Put::return_body) or [`return_head`](Put::return_head) was set. Includes any siblings that the write's context did not cover.
+    /// The object after the write, if [`return_body`](Put::return_body) or [`return_head`](Put::return_head)
+    /// was set. Includes any siblings that the write's context did not cover.
     pub object: Option<Object>,
 }
 
@@ -49,7 +52,8 @@ impl Put {
     setters! {
         /// Sets W: the number of replicas that must store the write.
         w: quorum,
-        /// Sets DW: the number of replicas that must store the write durably. Cartwheel only acknowledges durable writes, so it treats this the same as `w`.
+        /// Sets DW: the number of replicas that must store the write durably. Cartwheel only acknowledges
+        /// durable writes, so it treats this the same as `w`.
         dw: quorum,
         /// Sets PW: how many of the replicas that store the write must be primary replicas.
         pw: quorum,
@@ -65,32 +69,36 @@ impl Put {
         node_confirms: count,
         /// Sets the timeout for the request, including all retries.
         timeout: timeout,
-        /// Sets the value's time to live, rounded up to whole seconds. Zero means no expiry, regardless of the bucket's default. Riak ignores this option.
+        /// Sets the value's time to live, rounded up to whole seconds. Zero means no expiry, regardless of
+        /// the bucket's default. Riak ignores this option.
         ttl: seconds,
     }
 
-    /// Sets the context of the writer's last read. The write replaces only the versions that this context covers. Without a
-    /// context, the write adds a sibling to the existing versions.
+    /// Sets the context of the writer's last read. The write replaces only the versions that this context
+    /// covers. Without a context, the write adds a sibling to the existing versions.
     pub fn context(mut self, context: impl Into<Option<Context>>) -> Self {
         self.message.vclock = context.into().map(|context| context.0);
         self.follows_read = true;
         self
     }
 
-    /// Writes only if the key has no value. The check is not atomic: if two clients write at the same time, both may succeed
-    /// and create siblings.
+    /// Writes only if the key has no value. The check is not atomic: if two clients write at the same time,
+    /// both may succeed and create siblings.
     pub fn if_none_match(mut self) -> Self {
         self.message.if_none_match = Some(true);
         self
     }
 
-    /// Writes only if the key still has exactly the versions that the [`context`](Self::context) covers. If that read found no value, the key must still have none. As with [`if_none_match`](Self::if_none_match), the check is not atomic.
+    /// Writes only if the key still has exactly the versions that the [`context`](Self::context) covers. If
+    /// that read found no value, the key must still have none. As with
+    /// [`if_none_match`](Self::if_none_match), the check is not atomic.
     pub fn if_not_modified(mut self) -> Self {
         self.message.if_not_modified = Some(true);
         self
     }
 
-    /// Sets the ID of this write instead of generating one, for programs that retry it themselves after the client has failed.
+    /// Sets the ID of this write instead of generating one, for programs that retry it themselves after the
+    /// client has failed.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.id = Some(id);
         self
@@ -100,7 +108,9 @@ impl Put {
     ///
     /// # Errors
     ///
-    /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond, and [`Error::Condition`] if a condition does not hold. [`Error::fate`] reports whether the value may have been written.
+    /// Returns [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond, and
+    /// [`Error::Condition`] if a condition does not hold. [`Error::fate`] reports whether the value may have
+    /// been written.
     pub async fn send(mut self) -> Result<PutResponse, Error> {
         if !(self.message.if_not_modified() && self.follows_read) {
             return self.write().await;
@@ -123,7 +133,9 @@ impl Put {
     async fn is_still_deleted(&self) -> Result<bool, Error> {
         let Some(key) = self.message.key.clone() else { return Ok(false) };
         match self.bucket.get(key).head().without_sloppy_read().await {
-            Ok(found) => Ok(!found.is_found() && found.context.map(|context| context.0) == self.message.vclock),
+            Ok(found) => {
+                Ok(!found.is_found() && found.context.map(|context| context.0) == self.message.vclock)
+            }
             Err(Error::Denied(_)) => Ok(false),
             Err(error) => Err(error),
         }

@@ -60,7 +60,8 @@ impl Bucket {
         Query::equal(self, format!("{name}_bin"), value)
     }
 
-    /// Finds the keys with a value from `min` to `max` (inclusive) in the binary index `name`, given without its `_bin` suffix.
+    /// Finds the keys with a value from `min` to `max` (inclusive) in the binary index `name`, given without
+    /// its `_bin` suffix.
     pub fn query_bin_range(&self, name: &str, min: impl Into<Bytes>, max: impl Into<Bytes>) -> Query {
         Query::range(self, format!("{name}_bin"), min, max)
     }
@@ -114,18 +115,20 @@ impl Query {
         self
     }
 
-    /// Sets the maximum number of entries per page. [`entries`](Self::entries) then reads the pages in order, possibly from different nodes.
+    /// Sets the maximum number of entries per page. [`entries`](Self::entries) then reads the pages in order,
+    /// possibly from different nodes.
     pub fn page_size(mut self, entries: u32) -> Self {
         self.message.max_results = Some(entries);
         self
     }
 
-    /// Reads the first page, or the page after `continuation`. Without a [`page_size`](Self::page_size), the first page
-    /// contains all entries.
+    /// Reads the first page, or the page after `continuation`. Without a [`page_size`](Self::page_size), the
+    /// first page contains all entries.
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::TimedOut`] if the query times out.
+    /// Returns [`Error::NoSuchType`] if the bucket type does not exist, or [`Error::TimedOut`] if the query
+    /// times out.
     pub async fn page(&self, continuation: Option<Continuation>) -> Result<Page, Error> {
         let message = RpbIndexReq { continuation: continuation.map(|token| token.0), ..self.message.clone() };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);
@@ -149,8 +152,8 @@ impl Query {
 
     fn read_pages(self) -> Listing<IndexEntry> {
         let timeout = self.timeout.unwrap_or(self.bucket.client.inner.limits.timeout);
-        // `next` is `Some(None)` before the first page, `Some(continuation)` if there is another page, and `None` after
-        // the last one.
+        // `next` is `Some(None)` before the first page, `Some(continuation)` if there is another page, and
+        // `None` after the last one.
         let pages = try_unfold((self, Some(None)), async |(query, next)| {
             let Some(continuation) = next else { return Ok(None) };
             let page = query.page(continuation).await?;

@@ -24,7 +24,8 @@ pub trait World {
 
     fn random_bits(&self) -> u64;
 
-    /// Returns the nodes that a client configured with `address` should use instead, or `None` if that address is already simulated.
+    /// Returns the nodes that a client configured with `address` should use instead, or `None` if that
+    /// address is already simulated.
     fn nodes_instead_of(&self, _address: &str) -> Option<&[String]> {
         None
     }
@@ -57,7 +58,8 @@ pub(crate) fn is_running() -> bool {
     WORLD.with_borrow(Option::is_some)
 }
 
-/// Returns the simulated client that sends requests on behalf of one that the application created. It has the same settings, but only lasts for one run, so that runs cannot affect each other.
+/// Returns the simulated client that sends requests on behalf of one that the application created. It has the
+/// same settings, but only lasts for one run, so that runs cannot affect each other.
 pub(crate) fn stand_in(client: &Arc<ClientInner>) -> Option<Arc<ClientInner>> {
     let world = WORLD.with_borrow(Clone::clone)?;
     let addresses = world.nodes_instead_of(&client.nodes[0].address)?;

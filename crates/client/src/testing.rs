@@ -17,8 +17,9 @@
 //! # tokio::runtime::Runtime::new().unwrap().block_on(in_a_test()).unwrap();
 //! ```
 //!
-//! Several clusters can run at the same time, in one process or on one machine: they share only memory and the temporary
-//! directory. Each node has its own runtime, so its clock keeps running when a test pauses the clock of the test's runtime.
+//! Several clusters can run at the same time, in one process or on one machine: they share only memory and
+//! the temporary directory. Each node has its own runtime, so its clock keeps running when a test pauses the
+//! clock of the test's runtime.
 
 mod node;
 mod types;
@@ -106,8 +107,8 @@ impl TestClusterBuilder {
         self
     }
 
-    /// Turns on authentication, with the users in the file `security` and the TLS settings in `client_tls`. The user of
-    /// [`client`](Self::client) must be able to log in and needs permission to read.
+    /// Turns on authentication, with the users in the file `security` and the TLS settings in `client_tls`.
+    /// The user of [`client`](Self::client) must be able to log in and needs permission to read.
     pub fn security(mut self, security: impl Into<PathBuf>, client_tls: ClientTls) -> Self {
         self.security = Some(security.into());
         self.client_tls = Some(client_tls);
@@ -118,7 +119,8 @@ impl TestClusterBuilder {
     ///
     /// # Errors
     ///
-    /// Returns [`TestError::Node`] if a node does not start, or [`TestError::NotReady`] if reads keep failing.
+    /// Returns [`TestError::Node`] if a node does not start, or [`TestError::NotReady`] if reads keep
+    /// failing.
     pub async fn start(self) -> Result<TestCluster, TestError> {
         let mut attempts = 1..START_ATTEMPTS_MAX;
         loop {
@@ -173,7 +175,8 @@ impl TestClusterBuilder {
 }
 
 impl TestCluster {
-    /// Starts a cluster of `nodes` nodes, and waits until each of them can reach all primary replicas of a key. N is 3, or the number of nodes if that is lower.
+    /// Starts a cluster of `nodes` nodes, and waits until each of them can reach all primary replicas of a
+    /// key. N is 3, or the number of nodes if that is lower.
     ///
     /// # Errors
     ///
@@ -203,14 +206,16 @@ impl TestCluster {
         self.configs.iter().map(|config| config.http).collect()
     }
 
-    /// Stops node `index` cleanly: it finishes the requests in flight and closes its store. Does nothing if the node is down.
+    /// Stops node `index` cleanly: it finishes the requests in flight and closes its store. Does nothing if
+    /// the node is down.
     pub async fn stop_node(&mut self, index: usize) {
         if let Some(node) = self.nodes[index].take() {
             node.stop().await;
         }
     }
 
-    /// Stops node `index` abruptly, as if its process had crashed. Writes that it acknowledged are on its disk. Does nothing if the node is down.
+    /// Stops node `index` abruptly, as if its process had crashed. Writes that it acknowledged are on its
+    /// disk. Does nothing if the node is down.
     pub async fn kill_node(&mut self, index: usize) {
         if let Some(node) = self.nodes[index].take() {
             node.kill().await;
@@ -221,7 +226,8 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// Returns [`TestError::Node`] if the node does not start, or [`TestError::NotReady`] if reads keep failing.
+    /// Returns [`TestError::Node`] if the node does not start, or [`TestError::NotReady`] if reads keep
+    /// failing.
     pub async fn start_node(&mut self, index: usize) -> Result<(), TestError> {
         if self.nodes[index].is_none() {
             let started = TestNode::start(self.config(index)).await;
@@ -231,12 +237,14 @@ impl TestCluster {
         self.wait_until_ready(index, Quorum::Default).await
     }
 
-    /// Creates and activates a bucket type, and waits until all running nodes know it. [`wipe`](Self::wipe) deletes bucket
-    /// types. This method does not work in a cluster with users, because it does not log in as one.
+    /// Creates and activates a bucket type, and waits until all running nodes know it. [`wipe`](Self::wipe)
+    /// deletes bucket types. This method does not work in a cluster with users, because it does not log in as
+    /// one.
     ///
     /// # Errors
     ///
-    /// Returns [`TestError::BucketType`] if no node is running or the node rejects the type, or [`TestError::NotReady`] if a running node does not learn about it in time.
+    /// Returns [`TestError::BucketType`] if no node is running or the node rejects the type, or
+    /// [`TestError::NotReady`] if a running node does not learn about it in time.
     pub async fn create_bucket_type(&self, name: &str, props: &Props) -> Result<(), TestError> {
         let Some(first) = self.nodes.iter().position(Option::is_some) else {
             return Err(TestError::BucketType("no node is running".to_owned()));
@@ -250,11 +258,12 @@ impl TestCluster {
         Ok(())
     }
 
-    /// Deletes all data: keys, properties, bucket types and hints. Afterwards all nodes run, including those that were down.
-    /// They keep their addresses, and existing clients keep working.
+    /// Deletes all data: keys, properties, bucket types and hints. Afterwards all nodes run, including those
+    /// that were down. They keep their addresses, and existing clients keep working.
     ///
-    /// The nodes are killed and restarted with empty disks. Deleting the keys would not be enough, because a deleted key keeps
-    /// its context. Wiping takes about as long as a start, which depends on the machine's disk.
+    /// The nodes are killed and restarted with empty disks. Deleting the keys would not be enough, because a
+    /// deleted key keeps its context. Wiping takes about as long as a start, which depends on the machine's
+    /// disk.
     ///
     /// # Errors
     ///

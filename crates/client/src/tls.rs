@@ -16,9 +16,9 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Trusts nodes whose certificate was signed by an authority in the PEM file `ca`. The certificate must contain the host
-    /// name or IP address that the client uses to connect to the node. The client trusts no other authorities, not even those
-    /// of the operating system.
+    /// Trusts nodes whose certificate was signed by an authority in the PEM file `ca`. The certificate must
+    /// contain the host name or IP address that the client uses to connect to the node. The client trusts no
+    /// other authorities, not even those of the operating system.
     ///
     /// # Errors
     ///
@@ -31,8 +31,8 @@ impl Tls {
         Ok(Self { roots, identity: None })
     }
 
-    /// Authenticates the client with the certificate in the PEM file `certificate`. Its private key is in the PEM file `key`.
-    /// The common name of the certificate must be the name of the user.
+    /// Authenticates the client with the certificate in the PEM file `certificate`. Its private key is in the
+    /// PEM file `key`. The common name of the certificate must be the name of the user.
     ///
     /// # Errors
     ///

@@ -16,13 +16,19 @@ use crate::simulation;
 const ATTEMPTS_MAX: u32 = 32;
 
 impl Bucket {
-    /// Reads `key`, passes all its values (none, one, or several siblings) to `change`, and replaces them with the result. Returns the object after the write.
+    /// Reads `key`, passes all its values (none, one, or several siblings) to `change`, and replaces them
+    /// with the result. Returns the object after the write.
     ///
-    /// Other clients can write at the same time, and the store never rejects a write because of that. Their values become siblings of this one, and the next update receives all of them. So `change` must merge *all* the values that it receives. For example, a shopping cart is the union of its siblings and the new item.
+    /// Other clients can write at the same time, and the store never rejects a write because of that. Their
+    /// values become siblings of this one, and the next update receives all of them. So `change` must merge
+    /// *all* the values that it receives. For example, a shopping cart is the union of its siblings and the
+    /// new item.
     ///
     /// # Errors
     ///
-    /// Fails if the read or the write does. [`Error::fate`] reports whether the value may have been written. If that is unknown, the client does not restart the update, because `change` could then be applied to its own result.
+    /// Fails if the read or the write does. [`Error::fate`] reports whether the value may have been written.
+    /// If that is unknown, the client does not restart the update, because `change` could then be applied to
+    /// its own result.
     pub async fn update<F, C>(&self, key: impl Into<Bytes>, mut change: F) -> Result<PutResponse, Error>
     where
         F: FnMut(&[Content]) -> C,
@@ -35,13 +41,14 @@ impl Bucket {
         bucket.put_keeping_expiry(key, content).await?.context(object.context).return_body(true).await
     }
 
-    /// Updates `key` like [`update`](Self::update), but starts again if another client has changed the key since it was
-    /// read. The node checks this with another read just before the write. This makes siblings rare, but cannot prevent
-    /// them.
+    /// Updates `key` like [`update`](Self::update), but starts again if another client has changed the key
+    /// since it was read. The node checks this with another read just before the write. This makes siblings
+    /// rare, but cannot prevent them.
     ///
     /// # Errors
     ///
-    /// Fails like [`update`](Self::update), and with [`Error::Overtaken`] if the key changed during every attempt.
+    /// Fails like [`update`](Self::update), and with [`Error::Overtaken`] if the key changed during every
+    /// attempt.
     pub async fn update_if_unchanged<F, C>(
         &self,
         key: impl Into<Bytes>,
@@ -70,7 +77,8 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// Fails like [`update`](Self::update), and with [`Error::Value`] if an existing value does not match `T`, or the new one cannot be serialized.
+    /// Fails like [`update`](Self::update), and with [`Error::Value`] if an existing value does not match
+    /// `T`, or the new one cannot be serialized.
     pub async fn update_json<T, F>(&self, key: impl Into<Bytes>, change: F) -> Result<T, Error>
     where
         T: Serialize + DeserializeOwned,
@@ -84,7 +92,8 @@ impl Bucket {
         Ok(value)
     }
 
-    /// Creates a put that preserves the expiry of previously read content, unless the bucket has a time to live, which each write renews.
+    /// Creates a put that preserves the expiry of previously read content, unless the bucket has a time to
+    /// live, which each write renews.
     async fn put_keeping_expiry(&self, key: Bytes, content: Content) -> Result<Put, Error> {
         let expires = content.expires();
         let put = self.put(key, content);

@@ -1,4 +1,5 @@
-//! Anti-entropy: replicas compare Merkle trees of their data and exchange the records that differ (section 4.7 of the Dynamo paper).
+//! Anti-entropy: replicas compare Merkle trees of their data and exchange the records that differ (section
+//! 4.7 of the Dynamo paper).
 
 mod answer;
 mod exchange;

@@ -1,17 +1,35 @@
 //! Throttling of background work in favour of client requests (section 6.5 of the Dynamo paper).
 //!
-//! Hint delivery, handoff, anti-entropy and reaping have to happen, but no client waits for them. All other work is *foreground* work. Both kinds share the same disks, so a feedback loop limits how much background work a node may do:
+//! Hint delivery, handoff, anti-entropy and reaping have to happen, but no client waits for them. All other
+//! work is *foreground* work. Both kinds share the same disks, so a feedback loop limits how much background
+//! work a node may do:
 //!
-//! - **Measure.** The loop times every replica access, from request to reply, made by a get or put that this node coordinates ("the behavior of resource accesses while executing a foreground put/get operation"). That includes accesses to its own replica. An access that gets no reply, or that an overloaded replica rejects, counts as far too slow.
-//! - **Compare.** The 99th percentile over a trailing window is compared with a target. The paper uses 60 s and 50 ms. The window is cleared whenever the rate is lowered, so that latencies measured at the old rate do not count against the new one, and the rate does not keep falling for a whole window after the problem has passed.
-//! - **Decide.** Sixty times per window, the loop applies additive increase and multiplicative decrease ([`next_rate`]). Several nodes that send to one home thus share its disk, as network flows share a link. The rate never falls below a floor, because hints must be delivered even when the cluster is overloaded.
-//! - **Limit.** A [token bucket](token_bucket) limits the records per second, first come, first served. The disk cost of small records depends on their number, and that of large records on their size, so each record counts once, plus once for every full [`RECORD_BYTES`]. Batches shrink with the rate, because a batch is a burst of I/O that foreground requests have to queue behind.
+//! - **Measure.** The loop times every replica access, from request to reply, made by a get or put that this
+//!   node coordinates ("the behavior of resource accesses while executing a foreground put/get operation").
+//!   That includes accesses to its own replica. An access that gets no reply, or that an overloaded replica
+//!   rejects, counts as far too slow.
+//! - **Compare.** The 99th percentile over a trailing window is compared with a target. The paper uses 60 s
+//!   and 50 ms. The window is cleared whenever the rate is lowered, so that latencies measured at the old
+//!   rate do not count against the new one, and the rate does not keep falling for a whole window after the
+//!   problem has passed.
+//! - **Decide.** Sixty times per window, the loop applies additive increase and multiplicative decrease
+//!   ([`next_rate`]). Several nodes that send to one home thus share its disk, as network flows share a link.
+//!   The rate never falls below a floor, because hints must be delivered even when the cluster is overloaded.
+//! - **Limit.** A [token bucket](token_bucket) limits the records per second, first come, first served. The
+//!   disk cost of small records depends on their number, and that of large records on their size, so each
+//!   record counts once, plus once for every full [`RECORD_BYTES`]. Batches shrink with the rate, because a
+//!   batch is a burst of I/O that foreground requests have to queue behind.
 //!
-//! These latencies cover both disks that this node's background work can slow down: its own, and that of the peer it sends data to. Client response times would hide the peer's disk, because a quorum does not wait for the slowest home. Requests served for peers are not measured: a replica cannot distinguish a peer's hint from a client's write, and background work must not throttle itself when there are no client requests. The latencies include the network, so the target must be longer than a round trip.
+//! These latencies cover both disks that this node's background work can slow down: its own, and that of the
+//! peer it sends data to. Client response times would hide the peer's disk, because a quorum does not wait
+//! for the slowest home. Requests served for peers are not measured: a replica cannot distinguish a peer's
+//! hint from a client's write, and background work must not throttle itself when there are no client
+//! requests. The latencies include the network, so the target must be longer than a round trip.
 //!
 //! Within that limit, work also [pauses](pause) between steps while the node is serving foreground requests.
 //!
-//! The loop needs no timer. Whenever an access is measured or background work asks for admission, the loop first catches up on all overdue decisions, each as of the time it was due.
+//! The loop needs no timer. Whenever an access is measured or background work asks for admission, the loop
+//! first catches up on all overdue decisions, each as of the time it was due.
 
 mod controller;
 mod latencies;
@@ -75,7 +93,8 @@ pub(crate) enum ThrottleChange {
 pub struct BackgroundStatus {
     /// The number of records per second that the node may process in the background.
     pub rate: u32,
-    /// The 99th percentile of foreground latencies when the rate was last evaluated, or zero if there were no replica accesses.
+    /// The 99th percentile of foreground latencies when the rate was last evaluated, or zero if there were no
+    /// replica accesses.
     pub p99: Duration,
     /// The number of replica accesses from which `p99` was computed.
     pub accesses: u64,
@@ -105,14 +124,16 @@ impl Background {
         }
     }
 
-    /// Admits work on `least` to `most` records, now or later. The budget is reserved immediately, so the caller does not ask again.
+    /// Admits work on `least` to `most` records, now or later. The budget is reserved immediately, so the
+    /// caller does not ask again.
     pub fn admit(&mut self, now: Instant, least: u32, most: u32) -> Admission {
         let Some(control) = &mut self.0 else { return Admission { records: most.max(1), at: now } };
         control.advance(now);
         control.bucket.take(now, control.rate, least, most)
     }
 
-    /// Admits the next step, with at most `most` records, and stores it in `last`. The step is preceded by a pause if a foreground request arrived during the previous step or the wait before it.
+    /// Admits the next step, with at most `most` records, and stores it in `last`. The step is preceded by a
+    /// pause if a foreground request arrived during the previous step or the wait before it.
     pub fn admit_step(&mut self, now: Instant, most: u32, last: &mut Option<LastStep>) -> Admission {
         let mut admission = self.admit(now, 1, most);
         if let (Some(control), Some(last)) = (&self.0, *last)
@@ -174,7 +195,8 @@ impl Control {
         }
     }
 
-    /// Catches up on overdue decisions, each as of the time it was due, with the same result as a timer would give.
+    /// Catches up on overdue decisions, each as of the time it was due, with the same result as a timer would
+    /// give.
     fn advance(&mut self, now: Instant) {
         // After this much idle time, the window is empty and the rate is back at its ceiling.
         let idle = || self.interval * (DECISIONS_PER_WINDOW + STEPS + 1);
@@ -219,7 +241,8 @@ mod tests {
         background.status().unwrap().rate
     }
 
-    /// Records 100 accesses per second that take `ms` each, for `seconds` starting at `from`. Returns the end time.
+    /// Records 100 accesses per second that take `ms` each, for `seconds` starting at `from`. Returns the end
+    /// time.
     fn run_foreground(background: &mut Background, from: u64, seconds: u64, ms: u64) -> u64 {
         for at in (0..seconds * 100).map(|i| from + i * 10 * MS) {
             background.observe(Instant(at), Duration::from_millis(ms));

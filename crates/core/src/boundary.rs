@@ -31,7 +31,8 @@ pub struct ClientRequest {
     pub key: Key,
     /// The operation to perform.
     pub op: ClientOp,
-    /// The time limit, or `None` for [`Config::request_timeout`](crate::Config::request_timeout). Capped at ten minutes, or at that setting if it is longer.
+    /// The time limit, or `None` for [`Config::request_timeout`](crate::Config::request_timeout). Capped at
+    /// ten minutes, or at that setting if it is longer.
     pub timeout: Option<Duration>,
 }
 
@@ -49,16 +50,20 @@ pub enum ClientOp {
         /// The quorums and other options.
         options: WriteOptions,
     },
-    /// Creates or modifies a data type (CRDT). The coordinator applies the operation to its own replica, so the client does not have to read the key first.
+    /// Creates or modifies a data type (CRDT). The coordinator applies the operation to its own replica, so
+    /// the client does not have to read the key first.
     Update {
         /// The operation to apply.
         op: Op,
-        /// The versions that the client has seen. The operation removes only their content, including that of versions that reach the coordinator later. With `None`, it removes whatever the coordinator currently has.
+        /// The versions that the client has seen. The operation removes only their content, including that of
+        /// versions that reach the coordinator later. With `None`, it removes whatever the coordinator
+        /// currently has.
         context: Option<Context>,
         /// The quorums and other options.
         options: WriteOptions,
     },
-    /// Merges a full state into the key, for imports. The versions keep their dots, so retries are idempotent. The answer has no dot.
+    /// Merges a full state into the key, for imports. The versions keep their dots, so retries are
+    /// idempotent. The answer has no dot.
     Merge {
         /// The state to merge.
         siblings: Siblings,
@@ -92,7 +97,8 @@ pub enum AdminOp {
     Plan,
     /// Commits the staged changes.
     Commit {
-        /// The plan that the operator reviewed. The commit fails if the current plan differs. With `None`, it is unconditional.
+        /// The plan that the operator reviewed. The commit fails if the current plan differs. With `None`, it
+        /// is unconditional.
         shown: Option<Plan>,
     },
     /// Sets properties of a bucket.
@@ -107,7 +113,8 @@ pub enum AdminOp {
         /// The bucket to reset.
         bucket: Bucket,
     },
-    /// Creates a bucket type. Replaces the properties of an inactive type with the same name, and fails for an active one.
+    /// Creates a bucket type. Replaces the properties of an inactive type with the same name, and fails for
+    /// an active one.
     CreateType {
         /// The name of the type.
         name: Vec<u8>,
@@ -136,7 +143,8 @@ pub enum AdminOp {
         /// The new N.
         n: u8,
     },
-    /// Rolls back the ring change in progress. Homes that were leaving stay, and the nodes that the change added leave again.
+    /// Rolls back the ring change in progress. Homes that were leaving stay, and the nodes that the change
+    /// added leave again.
     Cancel {
         /// The added nodes that will not come back. They are removed instead of leaving gracefully.
         dead: Vec<NodeId>,
@@ -148,7 +156,8 @@ pub enum AdminOp {
 pub struct AdminReply {
     /// The call that this answers.
     pub call: CallId,
-    /// The current or just committed plan, or `None` if nothing is staged. Changes to properties, bucket types and metadata also return `None`, once they are in effect on this node and saved to its disk.
+    /// The current or just committed plan, or `None` if nothing is staged. Changes to properties, bucket
+    /// types and metadata also return `None`, once they are in effect on this node and saved to its disk.
     pub result: Result<Option<Plan>, PlanError>,
 }
 
@@ -157,13 +166,15 @@ pub struct AdminReply {
 pub struct ReadOptions {
     /// The number of replicas that must reply.
     pub r: Quorum,
-    /// How many of those replicas must be homes (primary replicas), or `None` for the bucket's setting. With a count of 0, none is required.
+    /// How many of those replicas must be homes (primary replicas), or `None` for the bucket's setting. With
+    /// a count of 0, none is required.
     pub pr: Option<Quorum>,
     /// How many distinct nodes must reply, or `None` for the bucket's setting. Acts as a second R.
     pub node_confirms: Option<u8>,
     /// Whether a "not found" from a home counts towards R, or `None` for the bucket's setting.
     pub notfound_ok: Option<bool>,
-    /// Whether to respond "not found" as soon as a majority of the homes lack the key, or `None` for the bucket's setting. Only matters if `notfound_ok` is off.
+    /// Whether to respond "not found" as soon as a majority of the homes lack the key, or `None` for the
+    /// bucket's setting. Only matters if `notfound_ok` is off.
     pub basic_quorum: Option<bool>,
     /// Whether fallbacks may reply in place of homes.
     pub sloppy: bool,
@@ -190,17 +201,23 @@ impl Default for ReadOptions {
 pub struct WriteOptions {
     /// The number of replicas that must store the write.
     pub w: Quorum,
-    /// How many of those replicas must be homes (primary replicas), or `None` for the bucket's setting. With a count of 0, none is required.
+    /// How many of those replicas must be homes (primary replicas), or `None` for the bucket's setting. With
+    /// a count of 0, none is required.
     pub pw: Option<Quorum>,
-    /// The number of replicas that must store the write durably, or `None` for the bucket's setting. A count of 0 imposes no condition. Replicas acknowledge only durable writes, so this acts as a second W.
+    /// The number of replicas that must store the write durably, or `None` for the bucket's setting. A count
+    /// of 0 imposes no condition. Replicas acknowledge only durable writes, so this acts as a second W.
     pub dw: Option<Quorum>,
-    /// How many distinct nodes must store the write, or `None` for the bucket's setting. Also acts as a second W.
+    /// How many distinct nodes must store the write, or `None` for the bucket's setting. Also acts as a
+    /// second W.
     pub node_confirms: Option<u8>,
-    /// Whether fallbacks may store the write in place of homes. If not, the put needs W homes, and only the coordinator stores hints.
+    /// Whether fallbacks may store the write in place of homes. If not, the put needs W homes, and only the
+    /// coordinator stores hints.
     pub sloppy: bool,
     /// The number of homes of the key, or `None` for the bucket's setting, which is also the maximum.
     pub n: Option<u8>,
-    /// A precondition for the write. **The check is not atomic**: the coordinator runs a get with the default R, then the put. If two clients send such puts concurrently, both gets can precede both puts, and both writes succeed.
+    /// A precondition for the write. **The check is not atomic**: the coordinator runs a get with the default
+    /// R, then the put. If two clients send such puts concurrently, both gets can precede both puts, and both
+    /// writes succeed.
     pub condition: Option<Condition>,
     /// The time to live in seconds (0 for no expiry), or `None` for the bucket's setting. Ignored by deletes.
     pub ttl: Option<u32>,
@@ -291,9 +308,12 @@ pub struct ClientReply {
 /// The response to a successful request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Answer {
-    /// The merged state of the key after a get, or the state on the coordinator after a put. If a get returns no versions, or only tombstones, the key was not found, but its context is still valid. For a bucket that returns a single value to clients, this contains only that value.
+    /// The merged state of the key after a get, or the state on the coordinator after a put. If a get returns
+    /// no versions, or only tombstones, the key was not found, but its context is still valid. For a bucket
+    /// that returns a single value to clients, this contains only that value.
     pub siblings: Siblings,
-    /// The client's context, if `siblings` omits some versions. It covers the hidden versions, so that the client's next write supersedes them too.
+    /// The client's context, if `siblings` omits some versions. It covers the hidden versions, so that the
+    /// client's next write supersedes them too.
     pub seen: Option<Context>,
     /// The dot of the write, if this answers a put.
     pub dot: Option<Dot>,
@@ -321,7 +341,8 @@ impl Answer {
     pub fn context(&self) -> Context {
         let shown = self.siblings.context();
         let Some(Context(seen)) = &self.seen else { return shown };
-        // Coordinators running an older release do not send the time of the latest version that `seen` covers.
+        // Coordinators running an older release do not send the time of the latest version that `seen`
+        // covers.
         let latest = seen.latest().max(shown.0.latest());
         Context(seen.clone().with_latest(latest))
     }
@@ -359,11 +380,13 @@ pub enum ClientError {
     NotAMember,
     /// The coordinator's store failed. The put was neither stored there nor sent to any other node.
     StorageFailed,
-    /// This node knows of no active bucket type with this name, though gossip may still bring one. The request was not applied.
+    /// This node knows of no active bucket type with this name, though gossip may still bring one. The
+    /// request was not applied.
     NoType,
     /// The data type rejected the operation. Nothing was changed.
     Refused(Refusal),
-    /// The write would have added a sibling beyond the size limit, or beyond [`SIBLINGS_MAX`], and was not applied. A write with the context of a get is still accepted, because it leaves only one version.
+    /// The write would have added a sibling beyond the size limit, or beyond [`SIBLINGS_MAX`], and was not
+    /// applied. A write with the context of a get is still accepted, because it leaves only one version.
     SiblingsTooLarge {
         /// The key that was to be written.
         key: Key,
@@ -391,7 +414,8 @@ pub enum InvalidRequest {
         /// The configured N.
         n: u8,
     },
-    /// The request modifies a data type in a bucket that does not keep siblings, which would lose concurrent changes.
+    /// The request modifies a data type in a bucket that does not keep siblings, which would lose concurrent
+    /// changes.
     OneValue,
 }
 

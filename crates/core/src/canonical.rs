@@ -1,11 +1,13 @@
-//! A platform-independent byte encoding of any value that implements `Hash`. Digests of traces, of a node's outputs and of cluster plans are hashes of these bytes.
+//! A platform-independent byte encoding of any value that implements `Hash`. Digests of traces, of a node's
+//! outputs and of cluster plans are hashes of these bytes.
 
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_128;
 
-/// A `Hasher` that collects the bytes instead of hashing them. Integers are little-endian, and lengths are 64 bits wide. Pass it to [`Hash::hash`], then feed the collected bytes to a stable hash function.
+/// A `Hasher` that collects the bytes instead of hashing them. Integers are little-endian, and lengths are 64
+/// bits wide. Pass it to [`Hash::hash`], then feed the collected bytes to a stable hash function.
 #[derive(Debug, Default)]
 pub struct CanonicalBytes(Vec<u8>);
 

@@ -1,4 +1,5 @@
-//! The versions of an answer that a client gets to see. The context always covers the hidden ones too, so the client's next write supersedes them.
+//! The versions of an answer that a client gets to see. The context always covers the hidden ones too, so the
+//! client's next write supersedes them.
 
 mod expired_siblings;
 mod merged_data_types;
@@ -11,7 +12,8 @@ use crate::Answer;
 use crate::id::RequestId;
 
 impl Answer {
-    /// Hides expired siblings and the duplicates of a write that was applied twice, and merges the versions of a data type. Drivers call this before responding to `request`.
+    /// Hides expired siblings and the duplicates of a write that was applied twice, and merges the versions
+    /// of a data type. Drivers call this before responding to `request`.
     #[must_use]
     pub fn shown_to_client(self, request: RequestId) -> Self {
         without_expired_siblings(with_merged_data_types(without_copies(self), request))

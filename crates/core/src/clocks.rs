@@ -1,8 +1,11 @@
 //! The time against which values expire, taken from a majority of the members' clocks.
 //!
-//! A node keeps the last reading of each peer's clock, and advances it with its own monotonic clock. A reading therefore stays valid while its peer is down, and can outvote a jump of the node's own wall clock.
+//! A node keeps the last reading of each peer's clock, and advances it with its own monotonic clock. A
+//! reading therefore stays valid while its peer is down, and can outvote a jump of the node's own wall clock.
 //!
-//! When the readings are ambiguous, values live longer: reads use the earlier time, and writes the later one. One such case is a wall clock that has gained on the monotonic clock. Either it has jumped, or the machine was suspended and all readings are behind. Only fresh readings can distinguish the two.
+//! When the readings are ambiguous, values live longer: reads use the earlier time, and writes the later one.
+//! One such case is a wall clock that has gained on the monotonic clock. Either it has jumped, or the machine
+//! was suspended and all readings are behind. Only fresh readings can distinguish the two.
 
 #[cfg(test)]
 mod laws;
@@ -17,12 +20,15 @@ use crate::time::{Instant, Now, WallTime};
 
 /// Clocks agree if they differ by at most one second, the resolution of a time to live.
 const TOLERANCE_US: u64 = 1_000_000;
-/// The number of readings kept for non-members, since a reading can arrive before this node learns that its peer has joined.
+/// The number of readings kept for non-members, since a reading can arrive before this node learns that its
+/// peer has joined.
 const STRANGERS_MAX: usize = 1_024;
 
 /// A reading of a peer's wall clock.
 ///
-/// A driver that [compares clocks](crate::NodeConfig::compares_clocks) queries each peer on connecting to it, [periodically](Self::repeat_after) after that, and whenever its own clock [jumps](crate::Status::clock_jumps).
+/// A driver that [compares clocks](crate::NodeConfig::compares_clocks) queries each peer on connecting to it,
+/// [periodically](Self::repeat_after) after that, and whenever its own clock
+/// [jumps](crate::Status::clock_jumps).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct ClockReading {
@@ -40,12 +46,16 @@ impl ClockReading {
         Self { peer, asked, shown }
     }
 
-    /// Returns how long the driver should wait before querying the peer again. The delay is short while the clocks disagree, or else the stale reading of a since corrected clock could form a majority with the next clock that goes wrong.
+    /// Returns how long the driver should wait before querying the peer again. The delay is short while the
+    /// clocks disagree, or else the stale reading of a since corrected clock could form a majority with the
+    /// next clock that goes wrong.
     pub fn repeat_after(&self) -> Duration {
         Duration::from_secs(if self.shown.0.abs_diff(self.asked.wall.0) > TOLERANCE_US { 1 } else { 30 })
     }
 
-    /// Returns the peer's time at `now`, assuming that this machine was suspended for `slept_us`. Of the times consistent with the round trip, picks the one nearest to this node's, so that a slow reply has no effect between correct clocks.
+    /// Returns the peer's time at `now`, assuming that this machine was suspended for `slept_us`. Of the
+    /// times consistent with the round trip, picks the one nearest to this node's, so that a slow reply has
+    /// no effect between correct clocks.
     fn advanced(&self, arrived: Instant, now: Now, slept_us: u64) -> WallTime {
         let since = |then| self.shown.0.saturating_add(micros(then, now.monotonic)).saturating_add(slept_us);
         WallTime(now.wall.0.max(since(arrived)).min(since(self.asked.monotonic)))

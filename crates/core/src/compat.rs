@@ -1,8 +1,12 @@
 //! Compatibility with earlier releases. A reader of the protocol can skip this module.
 //!
-//! **Frozen types.** A public enum, or a struct with only public fields, cannot grow without breaking programs. So each such type that has to grow exists twice. Cartwheel uses the open one from [`crate::internal`]. Other programs get the frozen copy from this module, which never changes.
+//! **Frozen types.** A public enum, or a struct with only public fields, cannot grow without breaking
+//! programs. So each such type that has to grow exists twice. Cartwheel uses the open one from
+//! [`crate::internal`]. Other programs get the frozen copy from this module, which never changes.
 //!
-//! **Encodings.** Older nodes drop fields that they do not know, and released types cannot gain any. So some facts are encoded in a field that was made for something else. Each fact has its own type, and only the module listed here knows its encoding:
+//! **Encodings.** Older nodes drop fields that they do not know, and released types cannot gain any. So some
+//! facts are encoded in a field that was made for something else. Each fact has its own type, and only the
+//! module listed here knows its encoding:
 //!
 //! | fact | encoded as | module |
 //! |---|---|---|
@@ -79,7 +83,10 @@ impl<T: Frozen, E> Frozen for Result<T, E> {
 
 /// Defines an enum, and implements [`Frozen`] for it.
 ///
-/// The open enum after `for` must have all the variants of this one. The field of a tuple variant needs a name here. A field whose type is itself [`Frozen`] is marked with `as frozen`. If a newer variant can be encoded as a released one, two functions after the enum convert between them. Fields that only the open variant has follow a semicolon, with the values that `into_open` gives them.
+/// The open enum after `for` must have all the variants of this one. The field of a tuple variant needs a
+/// name here. A field whose type is itself [`Frozen`] is marked with `as frozen`. If a newer variant can be
+/// encoded as a released one, two functions after the enum convert between them. Fields that only the open
+/// variant has follow a semicolon, with the values that `into_open` gives them.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __frozen_enum {

@@ -19,14 +19,16 @@ use crate::version::Policy;
 
 /// The configuration of a node.
 ///
-/// The names of limits end in `_max` and include the unit. A client request that would exceed a limit is rejected with an error that reports the limit.
+/// The names of limits end in `_max` and include the unit. A client request that would exceed a limit is
+/// rejected with an error that reports the limit.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node's ID. Must stay the same across restarts, even after the loss of the disk.
     pub node: NodeId,
     /// The name and address at which other nodes reach this node.
     pub contact: Contact,
-    /// The founding members of the cluster, which must all have the same settings. Any other node is a joining node, and asks them to admit it.
+    /// The founding members of the cluster, which must all have the same settings. Any other node is a
+    /// joining node, and asks them to admit it.
     pub founders: Vec<NodeId>,
     /// The ring with which the cluster was bootstrapped. The current ring is part of the cluster state.
     pub ring: Ring,
@@ -46,11 +48,13 @@ pub struct Config {
     pub request_timeout: Duration,
     /// How long to wait for a replica's reply before another node stands in for it.
     pub replica_timeout: Duration,
-    /// How long a coordinator has to accept a forwarded put before the next one is tried. A store that completes no update for four times as long is considered hung, and other nodes coordinate its puts.
+    /// How long a coordinator has to accept a forwarded put before the next one is tried. A store that
+    /// completes no update for four times as long is considered hung, and other nodes coordinate its puts.
     pub forward_timeout: Duration,
     /// The number of consecutive requests without a reply after which a peer is suspected.
     pub suspect_after: u32,
-    /// The interval at which this node probes one other member on behalf of all members (the protocol period of SWIM).
+    /// The interval at which this node probes one other member on behalf of all members (the protocol period
+    /// of SWIM).
     pub swim_interval: Duration,
     /// The interval at which this node pings suspected peers.
     pub probe_interval: Duration,
@@ -58,45 +62,65 @@ pub struct Config {
     pub hint_interval: Duration,
     /// The maximum number of hints in flight to one home.
     pub hint_batch_max: u32,
-    /// The maximum total size of the values for which this node stores hints, per home. A tombstone or an empty value counts as one byte. Beyond the limit, the node rejects hints, and the home has to wait for anti-entropy.
+    /// The maximum total size of the values for which this node stores hints, per home. A tombstone or an
+    /// empty value counts as one byte. Beyond the limit, the node rejects hints, and the home has to wait for
+    /// anti-entropy.
     pub hint_bytes_max: u64,
-    /// The maximum total size of the values of one key's siblings. Beyond this size, or beyond [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX) siblings, the node rejects client writes that would add a sibling. It still accepts writes that leave no siblings, and everything that other nodes send. Keys whose siblings exceed a quarter of either limit are reported. `None` disables both limits.
+    /// The maximum total size of the values of one key's siblings. Beyond this size, or beyond
+    /// [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX) siblings, the node rejects client writes that would add
+    /// a sibling. It still accepts writes that leave no siblings, and everything that other nodes send. Keys
+    /// whose siblings exceed a quarter of either limit are reported. `None` disables both limits.
     pub siblings_bytes_max: Option<u64>,
-    /// The maximum estimated size of a data type (CRDT), or `None` for no limit. The node rejects operations that would grow a value beyond it, but accepts everything that other nodes send.
+    /// The maximum estimated size of a data type (CRDT), or `None` for no limit. The node rejects operations
+    /// that would grow a value beyond it, but accepts everything that other nodes send.
     pub data_type_bytes_max: Option<u64>,
-    /// The minimum size of a key's values at which a home may answer this node's gets with a digest instead. With `None`, this node neither requests nor sends digests, like older releases.
+    /// The minimum size of a key's values at which a home may answer this node's gets with a digest instead.
+    /// With `None`, this node neither requests nor sends digests, like older releases.
     pub digest_reply_bytes_min: Option<u64>,
     /// The interval at which this node compares one partition with another home of that partition.
     pub anti_entropy_interval: Duration,
     /// The interval at which this node sends the digest of the cluster state to one random peer.
     pub gossip_interval: Duration,
-    /// The maximum time that a restarted node waits for its peers before it starts serving. Does not apply to a new disk.
+    /// The maximum time that a restarted node waits for its peers before it starts serving. Does not apply to
+    /// a new disk.
     pub start_wait: Duration,
     /// The interval at which this node looks for records that belong to other nodes.
     pub handoff_interval: Duration,
     /// The maximum number of records in flight during ownership handoff.
     pub handoff_batch_max: u32,
-    /// The delay before a node asks all members whether a tombstone can be reaped, and again before it asks them to confirm. Safety does not depend on it, but members do not agree while a request for the key is in flight. With `None`, tombstones are kept forever.
+    /// The delay before a node asks all members whether a tombstone can be reaped, and again before it asks
+    /// them to confirm. Safety does not depend on it, but members do not agree while a request for the key is
+    /// in flight. With `None`, tombstones are kept forever.
     pub reap_after: Option<Duration>,
-    /// The interval at which this node looks for expired values and frees their space. With `None`, they stay on disk, but reads still do not return them.
+    /// The interval at which this node looks for expired values and frees their space. With `None`, they stay
+    /// on disk, but reads still do not return them.
     pub expiry_interval: Option<Duration>,
-    /// The target for the 99th percentile of the time that foreground requests wait for a replica. The node throttles background work while the percentile exceeds it. Must be longer than a network round trip. With `None`, background work is never throttled.
+    /// The target for the 99th percentile of the time that foreground requests wait for a replica. The node
+    /// throttles background work while the percentile exceeds it. Must be longer than a network round trip.
+    /// With `None`, background work is never throttled.
     pub background_latency_target: Option<Duration>,
-    /// The trailing window over which that percentile is calculated. The node adjusts the rate sixty times per window.
+    /// The trailing window over which that percentile is calculated. The node adjusts the rate sixty times
+    /// per window.
     pub background_window: Duration,
-    /// The rate below which background work is never throttled, in records per second. It ensures that hints are delivered even when the cluster is overloaded.
+    /// The rate below which background work is never throttled, in records per second. It ensures that hints
+    /// are delivered even when the cluster is overloaded.
     pub background_rate_min: u32,
     /// The rate of background work when it is not throttled, in records per second.
     pub background_rate_max: u32,
-    /// While the node is serving requests, background work pauses after each step for this multiple of the step's duration, up to 50 ms. There are no pauses without a latency target.
+    /// While the node is serving requests, background work pauses after each step for this multiple of the
+    /// step's duration, up to 50 ms. There are no pauses without a latency target.
     pub background_pause_factor: u32,
-    /// The maximum number of entries in a version's causal history (its version vector), which is pruned when the version is written. Each restart of a home can add an entry. If a home was down for longer than the history reaches back, its copy can resurrect deleted values. The Dynamo paper suggests 10, but there a restart does not add entries.
+    /// The maximum number of entries in a version's causal history (its version vector), which is pruned when
+    /// the version is written. Each restart of a home can add an entry. If a home was down for longer than
+    /// the history reaches back, its copy can resurrect deleted values. The Dynamo paper suggests 10, but
+    /// there a restart does not add entries.
     pub past_entries_max: u32,
     /// The maximum number of client requests that this node coordinates or forwards at a time.
     pub requests_max: u32,
     /// The maximum number of storage requests in flight.
     pub storage_inflight_max: u32,
-    /// The maximum number of completed requests that this node remembers, so that it does not execute a retry again. A request is forgotten after a minute, unless it is among the last 4,096.
+    /// The maximum number of completed requests that this node remembers, so that it does not execute a retry
+    /// again. A request is forgotten after a minute, unless it is among the last 4,096.
     pub request_memory_max: u32,
     /// The repair mechanisms to use. Real nodes use all of them, and the simulator switches some off.
     pub healing: RepairMechanisms,
@@ -105,7 +129,8 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns the default settings for `node`. Where Riak has a default, it is the same: N = 3, majority quorums, and siblings are kept.
+    /// Returns the default settings for `node`. Where Riak has a default, it is the same: N = 3, majority
+    /// quorums, and siblings are kept.
     pub fn new(node: NodeId, ring: Ring) -> Self {
         Self {
             node,
@@ -151,7 +176,8 @@ impl Config {
         }
     }
 
-    /// Returns the effective properties of a bucket that sets none. These are Riak's defaults, except that DW is 0: replicas acknowledge only durable writes, so W is sufficient.
+    /// Returns the effective properties of a bucket that sets none. These are Riak's defaults, except that DW
+    /// is 0: replicas acknowledge only durable writes, so W is sufficient.
     pub fn effective_props(&self) -> EffectiveProps {
         EffectiveProps {
             n: self.n,
@@ -216,15 +242,17 @@ impl Config {
     }
 }
 
-/// The mechanisms that make replicas converge. A real node uses all of them. The simulator switches some of them off,
-/// because each one hides the failures of the others.
+/// The mechanisms that make replicas converge. A real node uses all of them. The simulator switches some of
+/// them off, because each one hides the failures of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RepairMechanisms {
-    /// Whether homes compare their partitions. Even if not, a node still fetches the data of a lost disk, and the data that it lacks as a new home.
+    /// Whether homes compare their partitions. Even if not, a node still fetches the data of a lost disk, and
+    /// the data that it lacks as a new home.
     pub anti_entropy: bool,
     /// Whether the coordinator of a get sends each stale home the data that it lacks.
     pub read_repair: bool,
-    /// Whether a node stores a hint for each home that has not accepted a write. Even if not, a coordinator that is not a home stores a hint with its own copy.
+    /// Whether a node stores a hint for each home that has not accepted a write. Even if not, a coordinator
+    /// that is not a home stores a hint with its own copy.
     pub hints: bool,
 }
 
@@ -291,9 +319,11 @@ impl core::error::Error for ConfigError {}
 pub struct Boot {
     /// The ID of the data directory. A wiped or replaced disk gets a new one.
     pub store: StoreId,
-    /// The boot count: how many times the store has been opened. The driver increments and syncs it before creating the node.
+    /// The boot count: how many times the store has been opened. The driver increments and syncs it before
+    /// creating the node.
     pub number: u64,
-    /// The earliest boot since which every shutdown was clean. After an unclean shutdown, this equals `number`.
+    /// The earliest boot since which every shutdown was clean. After an unclean shutdown, this equals
+    /// `number`.
     pub continuous_since: u64,
     /// The totals of the hints in the store, per home.
     pub owed: Vec<(NodeId, HintTotal)>,
@@ -304,7 +334,8 @@ pub struct Boot {
 }
 
 impl Boot {
-    /// Returns the boot ID, a random number that identifies this run. A run on a copy of the store may have the same `number`, but has a different boot ID.
+    /// Returns the boot ID, a random number that identifies this run. A run on a copy of the store may have
+    /// the same `number`, but has a different boot ID.
     pub fn life(&self) -> u64 {
         first_mint(self.seed)
     }

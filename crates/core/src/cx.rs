@@ -38,9 +38,11 @@ use crate::version::{Actor, Expiry, Policy, Siblings};
 
 /// While this many bytes of values are queued for the store, other nodes take the writes.
 pub(crate) const WAITING_VALUE_BYTES_MAX: u64 = 128 << 20;
-/// While this many bytes of values are queued for the store, the node even rejects puts that no other node accepts.
+/// While this many bytes of values are queued for the store, the node even rejects puts that no other node
+/// accepts.
 const PUT_VALUE_BYTES_MAX: u64 = 4 * WAITING_VALUE_BYTES_MAX;
-/// The longest timeout that a request can set. The node does not notice if the client has disconnected in the meantime.
+/// The longest timeout that a request can set. The node does not notice if the client has disconnected in the
+/// meantime.
 const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
 /// The state that all state machines of a node share.
@@ -63,11 +65,13 @@ pub(crate) struct Env {
     pub cluster_digest: ClusterDigest,
     /// The partitions of which this node is a home, but which it has not recovered since it lost its disk.
     pub recovering: BTreeSet<Partition>,
-    /// Whether the store may have records without hints for keys of which this node is not a home. That happens if it used to be a home, or had no room for a hint.
+    /// Whether the store may have records without hints for keys of which this node is not a home. That
+    /// happens if it used to be a home, or had no room for a hint.
     pub may_lack_hints: bool,
     /// Whether the status of a member has changed, and the state machines have yet to react.
     pub members_changed: bool,
-    /// Whether the number of homes of some keys has changed during an ownership change, so that this node may have more to fetch.
+    /// Whether the number of homes of some keys has changed during an ownership change, so that this node may
+    /// have more to fetch.
     pub replica_counts_changed: bool,
     /// Whether the node has just detected that its disk was lost, and must start a recovery.
     pub needs_recovery: bool,
@@ -75,7 +79,8 @@ pub(crate) struct Env {
     pub clocks: Clocks,
     /// The wall-clock time at which the node started. Only planted bugs use it.
     started_at: WallTime,
-    /// The node's only source of randomness. For a given seed, it generates the same numbers on every platform.
+    /// The node's only source of randomness. For a given seed, it generates the same numbers on every
+    /// platform.
     rng: ChaCha8Rng,
     pub background: Background,
     pub retry_budget: RetryBudget,
@@ -85,7 +90,8 @@ pub(crate) struct Env {
 
 impl Env {
     pub fn new(config: NodeConfig, boot: Boot, now: Now) -> Self {
-        // Operation IDs start at a random 63-bit number, so that a late reply to an earlier boot matches no operation of this one.
+        // Operation IDs start at a random 63-bit number, so that a late reply to an earlier boot matches no
+        // operation of this one.
         let mut rng = ChaCha8Rng::from_seed(boot.seed);
         let next_op = rng.next_u64() >> 1;
         let cluster = boot.cluster.clone().unwrap_or_else(|| Arc::new(initial_cluster(&config)));
@@ -125,7 +131,8 @@ impl Env {
         }
     }
 
-    /// Replaces the cluster state with that of a joining node, which can be merged with the state of any cluster. Only what this node has reported about itself is kept.
+    /// Replaces the cluster state with that of a joining node, which can be merged with the state of any
+    /// cluster. Only what this node has reported about itself is kept.
     pub fn forget_assumed_founding(&mut self) {
         let own = self.cluster.members.get(&self.config.node).cloned().unwrap_or_default();
         let mut cluster = Cluster::new_node(&self.config.ring, self.config.n);
@@ -147,7 +154,8 @@ impl Env {
         seed
     }
 
-    /// Returns whether this node is the only member, although its configuration lists a node that it has never heard of. Its disk may predate the growth of the cluster.
+    /// Returns whether this node is the only member, although its configuration lists a node that it has
+    /// never heard of. Its disk may predate the growth of the cluster.
     pub fn may_have_unknown_peers(&self) -> bool {
         self.cluster.active().eq([self.config.node])
             && self.config.founders.iter().any(|node| !self.cluster.members.contains_key(node))
@@ -165,9 +173,11 @@ impl Env {
     }
 }
 
-/// Returns the random 48-bit number from which this boot numbers its actors. It takes seven bytes in a version vector.
+/// Returns the random 48-bit number from which this boot numbers its actors. It takes seven bytes in a
+/// version vector.
 ///
-/// A boot on a stale copy of the store may have the same boot count, so only the random start keeps their actors apart.
+/// A boot on a stale copy of the store may have the same boot count, so only the random start keeps their
+/// actors apart.
 pub(crate) fn first_mint(mut seed: [u8; 32]) -> u64 {
     // Do not reuse the numbers that `Env` generates from the same seed.
     seed[31] ^= 1;
@@ -228,7 +238,8 @@ impl Cx<'_> {
 
     /// Returns the oldest boot whose actors may issue more dots.
     ///
-    /// That is this boot, even after a clean shutdown: the disk may be a copy whose original has continued those actors, and if all nodes were rolled back, nobody can tell.
+    /// That is this boot, even after a clean shutdown: the disk may be a copy whose original has continued
+    /// those actors, and if all nodes were rolled back, nobody can tell.
     pub fn continuous_since(&self) -> u64 {
         let outlives = self.has(Flaw::ActorsOutliveStop) && self.startup.is_confirmed(self.env);
         if outlives { self.env.boot.continuous_since } else { self.env.boot.number }
@@ -251,7 +262,8 @@ impl Cx<'_> {
         self.with_spare_fallbacks(self.env.cluster.ring.preference_list(key.token(), n), key)
     }
 
-    /// Adds available members to `list` if it has too few fallbacks to replace all homes. The ring's list has a maximum length, and only contains nodes that are a home of some partition.
+    /// Adds available members to `list` if it has too few fallbacks to replace all homes. The ring's list has
+    /// a maximum length, and only contains nodes that are a home of some partition.
     fn with_spare_fallbacks(&self, list: PreferenceList, key: &Key) -> PreferenceList {
         let members = &self.env.cluster.members;
         let homes = list.homes().len();
@@ -280,7 +292,8 @@ impl Cx<'_> {
         nodes
     }
 
-    /// Returns whether `node` may be a fallback for keys whose preference lists do not contain it. A leaving member is only a last resort, because hints would keep it from leaving.
+    /// Returns whether `node` may be a fallback for keys whose preference lists do not contain it. A leaving
+    /// member is only a last resort, because hints would keep it from leaving.
     pub fn may_be_fallback(&self, node: NodeId) -> bool {
         self.env.cluster.status(node) == Some(MemberStatus::Member) && !self.has(Flaw::FallbacksEndWithList)
     }
@@ -322,7 +335,8 @@ impl Cx<'_> {
         policy
     }
 
-    /// Returns a state from another node unchanged, except under a planted bug. It must not be pruned here, because copies of a version with different causal histories cannot be compared.
+    /// Returns a state from another node unchanged, except under a planted bug. It must not be pruned here,
+    /// because copies of a version with different causal histories cannot be compared.
     pub fn received(&self, siblings: Siblings) -> Siblings {
         if self.has(Flaw::PruneOnReceive) {
             return siblings.pruned(self.env.config.past_entries_max as usize);
@@ -418,7 +432,8 @@ impl Cx<'_> {
         self.env.pending_storage.last_ticket()
     }
 
-    /// Merges a state that another node has sent into the store. The record gets a hint for `hint_home`, if there is one.
+    /// Merges a state that another node has sent into the store. The record gets a hint for `hint_home`, if
+    /// there is one.
     pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: Waiter) {
         let siblings = self.received(siblings);
         let policy = self.policy(&key);
@@ -429,12 +444,15 @@ impl Cx<'_> {
         self.env.pending_storage.in_flight() < self.env.config.storage_inflight_max as usize
     }
 
-    /// Returns whether this node may accept another write of any size. If its disk is slower than those of the other homes, no client waits for it, so without a limit the queued writes would exhaust the memory.
+    /// Returns whether this node may accept another write of any size. If its disk is slower than those of
+    /// the other homes, no client waits for it, so without a limit the queued writes would exhaust the
+    /// memory.
     pub fn storage_has_room_for_values(&self) -> bool {
         self.storage_has_room() && self.env.pending_storage.value_bytes() < WAITING_VALUE_BYTES_MAX
     }
 
-    /// Returns whether the store hangs. A store that is merely slow does not count, or puts would bounce from node to node.
+    /// Returns whether the store hangs. A store that is merely slow does not count, or puts would bounce from
+    /// node to node.
     pub fn storage_is_stalled(&self) -> bool {
         let stall_time = 4 * self.env.config.forward_timeout;
         self.env.pending_storage.busy_since().is_some_and(|since| self.time().since(since) >= stall_time)
@@ -479,21 +497,24 @@ impl Cx<'_> {
         self.report_throttle_change();
     }
 
-    /// Records that `node` has not replied to a foreground request that was sent at `sent_at`. A suspected node is down rather than busy, so it is no reason to throttle background work.
+    /// Records that `node` has not replied to a foreground request that was sent at `sent_at`. A suspected
+    /// node is down rather than busy, so it is no reason to throttle background work.
     pub fn foreground_silence(&mut self, node: NodeId, sent_at: Instant) {
         if !self.env.liveness.is_suspected(node) {
             self.foreground_failure(sent_at);
         }
     }
 
-    /// Reserves the budget for indivisible background work worth `cost` records. Returns when the work may start, which can be now.
+    /// Reserves the budget for indivisible background work worth `cost` records. Returns when the work may
+    /// start, which can be now.
     pub fn background(&mut self, cost: u32) -> Instant {
         let admission = self.env.background.admit(self.now.monotonic, cost, cost);
         self.report_throttle_change();
         admission.at
     }
 
-    /// Reserves the budget for the step after `last`, of at least one and at most `most` records. The step may start now or later.
+    /// Reserves the budget for the step after `last`, of at least one and at most `most` records. The step
+    /// may start now or later.
     pub fn background_step(&mut self, most: u32, last: &mut Option<LastStep>) -> Admission {
         let admission = self.env.background.admit_step(self.now.monotonic, most, last);
         self.report_throttle_change();

@@ -1,10 +1,22 @@
-//! Data types: values whose concurrent versions merge automatically, so that clients never have to reconcile siblings.
+//! Data types: values whose concurrent versions merge automatically, so that clients never have to reconcile
+//! siblings.
 //!
-//! A [`DataType`] is a state-based CRDT, as described by Almeida, Shoker and Baquero ("Delta state replicated data types", 2018, section 7) and implemented in Riak's `riak_dt`. Every element carries the [`Dot`] under which it was written, and the value has a [`clock`](DataType::clock) of all dots that it has seen. If the clock contains a dot that no element carries, that element was removed. A merge can thus distinguish a replica that does *not yet* have an element from one that has *already removed* it. No decision depends on time.
+//! A [`DataType`] is a state-based CRDT, as described by Almeida, Shoker and Baquero ("Delta state replicated
+//! data types", 2018, section 7) and implemented in Riak's `riak_dt`. Every element carries the [`Dot`] under
+//! which it was written, and the value has a [`clock`](DataType::clock) of all dots that it has seen. If the
+//! clock contains a dot that no element carries, that element was removed. A merge can thus distinguish a
+//! replica that does *not yet* have an element from one that has *already removed* it. No decision depends on
+//! time.
 //!
-//! The dots are those of the versions. An operation is coordinated like any other write (see [`Record`](crate::replica::Record)): the coordinator's store merges the data types of all siblings, applies the operation under the new version's dot, and replaces the siblings with the result. The new state is then replicated, handed off, repaired and compared like any other. Concurrent operations on different nodes create siblings, which [`MergedValue`] merges when a client next reads or modifies the key.
+//! The dots are those of the versions. An operation is coordinated like any other write (see
+//! [`Record`](crate::replica::Record)): the coordinator's store merges the data types of all siblings,
+//! applies the operation under the new version's dot, and replaces the siblings with the result. The new
+//! state is then replicated, handed off, repaired and compared like any other. Concurrent operations on
+//! different nodes create siblings, which [`MergedValue`] merges when a client next reads or modifies the
+//! key.
 //!
-//! Unlike a version's causal history, the clock is never pruned. If it lost a dot, a removed element would look like a new one.
+//! Unlike a version's causal history, the clock is never pruned. If it lost a dot, a removed element would
+//! look like a new one.
 
 pub(crate) mod counter;
 mod deferred;
@@ -121,7 +133,8 @@ impl DataType {
         &self.clock
     }
 
-    /// Returns the state. A [large](Self::is_large) value materializes and caches it on the first call, which doubles its memory use.
+    /// Returns the state. A [large](Self::is_large) value materializes and caches it on the first call, which
+    /// doubles its memory use.
     pub fn state(&self) -> &State {
         match &self.state {
             Form::Small(state) => state,
@@ -138,14 +151,17 @@ impl DataType {
     pub fn elements(&self) -> impl Iterator<Item = (&[u8], &[Dot])> {
         let elements: Box<dyn Iterator<Item = _>> = match &self.state {
             Form::Large(large) => Box::new(large.elements()),
-            Form::Small(State::Set(set)) => Box::new(set.0.iter().map(|(element, dots)| (&element[..], dots.dots()))),
+            Form::Small(State::Set(set)) => {
+                Box::new(set.0.iter().map(|(element, dots)| (&element[..], dots.dots())))
+            }
             Form::Small(State::GSet(set)) => Box::new(set.iter().map(|element| (&element[..], &[][..]))),
             Form::Small(_) => Box::new(core::iter::empty()),
         };
         elements
     }
 
-    /// Returns whether this is a set or map larger than [`SMALL_BYTES_MAX`]. Copies of such a value share their common content, so the cost of changes, merges and comparisons is proportional to what differs.
+    /// Returns whether this is a set or map larger than [`SMALL_BYTES_MAX`]. Copies of such a value share
+    /// their common content, so the cost of changes, merges and comparisons is proportional to what differs.
     pub fn is_large(&self) -> bool {
         matches!(self.state, Form::Large(_))
     }
@@ -159,7 +175,8 @@ impl DataType {
         self.state.kind()
     }
 
-    /// Merges two values of the same kind. The operation is commutative, associative and idempotent. If the kinds differ, returns this value unchanged.
+    /// Merges two values of the same kind. The operation is commutative, associative and idempotent. If the
+    /// kinds differ, returns this value unchanged.
     #[must_use]
     pub fn merge(&self, other: &Self) -> Self {
         if self.kind() != other.kind() {
@@ -174,13 +191,15 @@ impl DataType {
         merged
     }
 
-    /// Removes everything written by the versions in `seen`, like a delete with that context. Grow-only values keep their content.
+    /// Removes everything written by the versions in `seen`, like a delete with that context. Grow-only
+    /// values keep their content.
     pub(crate) fn delete(&mut self, seen: &VersionVector) {
         let seen = &seen.with_generations_of(&self.clock);
         self.state.change(|selection| selection.add_written_by(seen), |state| state.remove_dots(seen));
     }
 
-    /// Applies the deletes among this value's siblings, and drops the deferred removes that were waiting for those siblings.
+    /// Applies the deletes among this value's siblings, and drops the deferred removes that were waiting for
+    /// those siblings.
     fn apply_siblings(&mut self, arrivals: &Arrivals<'_>) {
         self.delete(arrivals.deleted);
         self.deferred.remove_arrived(&self.clock, arrivals);
@@ -208,7 +227,8 @@ impl DataType {
         {
             let before = self.deferred.len();
             run.deferred.into_iter().for_each(|removal| self.deferred.add(&awaited, removal));
-            // A merge can exceed the limit, which is no reason to reject an operation that defers no additional remove.
+            // A merge can exceed the limit, which is no reason to reject an operation that defers no
+            // additional remove.
             if self.deferred.len() > before.max(max) {
                 return Err(Refusal::TooManyDeferred { max });
             }
@@ -356,7 +376,8 @@ impl OpRun<'_> {
             }
             (FieldValue::Register(register), FieldOp::Register(value)) => {
                 register.assign(self.edit.dot, value.clone());
-                // The client may have read values that have not arrived here yet. They must not win when they do.
+                // The client may have read values that have not arrived here yet. They must not win when they
+                // do.
                 self.defer(RemovalTarget::Field);
             }
             (FieldValue::Map(map), FieldOp::Map(op)) => self.change_map(map, op)?,

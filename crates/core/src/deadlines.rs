@@ -39,7 +39,8 @@ pub(crate) enum Timer {
 }
 
 impl Timer {
-    /// Returns a non-zero index for the timers that invariant checks look up without knowing their time, and 0 for all others.
+    /// Returns a non-zero index for the timers that invariant checks look up without knowing their time, and
+    /// 0 for all others.
     #[inline]
     fn routine(self) -> usize {
         match self {
@@ -55,7 +56,8 @@ impl Timer {
 
 const FEW_MAX: usize = 16;
 
-/// Each timer is in one of two collections. A lightly loaded node has few timers, for which a sorted `Vec` is faster than a tree.
+/// Each timer is in one of two collections. A lightly loaded node has few timers, for which a sorted `Vec` is
+/// faster than a tree.
 #[derive(Debug, Default)]
 pub(crate) struct Deadlines {
     /// Sorted with the earliest timer last.
@@ -110,7 +112,8 @@ impl Deadlines {
             || (!self.others.is_empty() && self.others.contains(&(at, *timer)))
     }
 
-    /// Returns whether a [routine](Timer::routine) timer may be armed. Only `few` is indexed, so this is always `true` on a busy node.
+    /// Returns whether a [routine](Timer::routine) timer may be armed. Only `few` is indexed, so this is
+    /// always `true` on a busy node.
     #[inline]
     pub fn may_contain(&self, timer: Timer) -> bool {
         debug_assert_ne!(timer.routine(), 0, "{timer:?} is not counted");

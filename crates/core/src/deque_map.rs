@@ -2,7 +2,8 @@
 
 use alloc::collections::VecDeque;
 
-/// Insertion and removal take time proportional to the distance from the nearer end, so large values should be boxed.
+/// Insertion and removal take time proportional to the distance from the nearer end, so large values should
+/// be boxed.
 #[derive(Debug)]
 pub(crate) struct DequeMap<K, V>(VecDeque<(K, V)>);
 

@@ -1,11 +1,13 @@
 use core::fmt;
 
-/// The ID of a node in the ring. It survives restarts and even the loss of the disk, whose data is identified by a [`StoreId`].
+/// The ID of a node in the ring. It survives restarts and even the loss of the disk, whose data is identified
+/// by a [`StoreId`].
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u64);
 
 impl NodeId {
-    /// Returns the ID of the node called `name`: the xxh3-64 hash of its UTF-8 bytes. This mapping must never change.
+    /// Returns the ID of the node called `name`: the xxh3-64 hash of its UTF-8 bytes. This mapping must never
+    /// change.
     pub fn from_name(name: &str) -> Self {
         Self(xxhash_rust::xxh3::xxh3_64(name.as_bytes()))
     }
@@ -24,7 +26,8 @@ impl fmt::Debug for NodeId {
     }
 }
 
-/// The ID of one data directory's contents. Generated at random when a store is created, so that a wiped or replaced disk is never mistaken for the previous one.
+/// The ID of one data directory's contents. Generated at random when a store is created, so that a wiped or
+/// replaced disk is never mistaken for the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoreId(pub u64);
 
@@ -40,7 +43,8 @@ impl fmt::Display for ClusterId {
 
 /// The ID of one of a node's operations, such as a read or write that it sends to another node.
 ///
-/// Each run of a node numbers its operations from a random starting point, so that a late reply to an earlier run is never mistaken for a reply to this one.
+/// Each run of a node numbers its operations from a random starting point, so that a late reply to an earlier
+/// run is never mistaken for a reply to this one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OpId(pub u64);
 
@@ -48,6 +52,7 @@ pub struct OpId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
-/// The ID of one logical client request. Retries reuse it, so that a coordinator issues at most one dot for the request.
+/// The ID of one logical client request. Retries reuse it, so that a coordinator issues at most one dot for
+/// the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u128);

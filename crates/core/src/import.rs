@@ -1,8 +1,13 @@
 //! The pure logic that decides what importing an exported key writes.
 //!
-//! Exported versions keep their dots. A dot contains the random ID of its store, so another cluster's dots are never mistaken for this one's. An import therefore behaves like a replica that comes back: it supersedes only what its writers had read.
+//! Exported versions keep their dots. A dot contains the random ID of its store, so another cluster's dots
+//! are never mistaken for this one's. An import therefore behaves like a replica that comes back: it
+//! supersedes only what its writers had read.
 //!
-//! There is one exception. The homes of a key do not reap its tombstone simultaneously, so a home that has not replied may still have one, which would delete the imported versions. In that case they get new dots. Even a get from all homes is not a snapshot, because a repair can move the tombstone past it. So a missing key also gets new dots if this cluster wrote its versions, or recently reaped it.
+//! There is one exception. The homes of a key do not reap its tombstone simultaneously, so a home that has
+//! not replied may still have one, which would delete the imported versions. In that case they get new dots.
+//! Even a get from all homes is not a snapshot, because a repair can move the tombstone past it. So a missing
+//! key also gets new dots if this cluster wrote its versions, or recently reaped it.
 
 #[cfg(test)]
 mod laws;
@@ -16,7 +21,8 @@ use crate::time::WallTime;
 use crate::version::{Policy, SIBLINGS_MAX, Siblings, Value, Version};
 use crate::{Answer, Quorum, ReadOptions};
 
-/// The facts that a node gathers before reading a key for an import ([`Status::import_target`](crate::Status::import_target)).
+/// The facts that a node gathers before reading a key for an import
+/// ([`Status::import_target`](crate::Status::import_target)).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
     pub(crate) policy: Policy,
@@ -86,7 +92,8 @@ impl Target {
         if self.fence == 0 || self.has_suspected_home { Homes::Majority } else { Homes::All }
     }
 
-    /// Decides how to import a key for which `homes` replied with `held`. Returns the outcome, and the state to write with [`ClientOp::Merge`](crate::ClientOp::Merge).
+    /// Decides how to import a key for which `homes` replied with `held`. Returns the outcome, and the state
+    /// to write with [`ClientOp::Merge`](crate::ClientOp::Merge).
     pub fn decide(
         &self,
         exported: &Siblings,
@@ -94,7 +101,8 @@ impl Target {
         deletes: Deletes,
     ) -> (Outcome, Option<Siblings>) {
         let (outcome, state) = self.choose_versions(exported, held, homes, deletes);
-        // A home may not have stored the expiry of a data type yet, and the value would then survive next to the imported one.
+        // A home may not have stored the expiry of a data type yet, and the value would then survive next to
+        // the imported one.
         let expired = held.siblings.versions().iter().filter(|version| version.has_expired());
         let expired = Siblings::from_versions(expired.cloned().collect());
         (outcome, state.map(|state| state.merge(&expired, self.policy)))
@@ -118,14 +126,17 @@ impl Target {
         let earlier = Renaming::between(&exported.context(), &known);
         let state = match earlier {
             None | Some(Renaming::NONE) => exported.clone(),
-            Some(renaming) => self.with_times(&renaming.apply(exported), |version| time_among(version, &held.siblings)),
+            Some(renaming) => {
+                self.with_times(&renaming.apply(exported), |version| time_among(version, &held.siblings))
+            }
         };
         let merged = held.siblings.merge(&state, self.policy).expired(self.now).visible(self.policy);
         let total = merged.versions().len();
         if total > SIBLINGS_MAX.max(count).max(held.siblings.versions().len()) {
             return (Outcome::TooManySiblings(total), None);
         }
-        let is_exported = |version: &&Version| state.versions().iter().any(|exported| exported.dot == version.dot);
+        let is_exported =
+            |version: &&Version| state.versions().iter().any(|exported| exported.dot == version.dot);
         let survivors = || merged.versions().iter().filter(is_exported);
         if !merged.is_found() {
             return if deletes == Deletes::Undo {
@@ -161,12 +172,14 @@ impl Target {
         if self.policy == Policy::KeepSiblings {
             return state.clone();
         }
-        let versions = state.versions().iter().map(|version| Version { written_at: time(version), ..version.clone() });
+        let versions =
+            state.versions().iter().map(|version| Version { written_at: time(version), ..version.clone() });
         Siblings::from_versions(versions.collect())
     }
 }
 
-/// Returns the timestamp for `version`, given that an earlier import has rewritten its timestamp or that of a version it supersedes.
+/// Returns the timestamp for `version`, given that an earlier import has rewritten its timestamp or that of a
+/// version it supersedes.
 fn time_among(version: &Version, held: &Siblings) -> WallTime {
     let times = held.versions().iter().filter_map(|other| {
         if other.dot == version.dot {

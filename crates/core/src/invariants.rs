@@ -1,6 +1,8 @@
 //! Helpers for checking the invariants of the state machines.
 //!
-//! The simulator checks a node after every input, so a check must not allocate, and its cost must not grow with the load or the cluster size. It looks at the two [`ends`] of a table, and scans only small tables. A stuck or leaked operation eventually becomes the oldest in its table, and is detected then.
+//! The simulator checks a node after every input, so a check must not allocate, and its cost must not grow
+//! with the load or the cluster size. It looks at the two [`ends`] of a table, and scans only small tables. A
+//! stuck or leaked operation eventually becomes the oldest in its table, and is detected then.
 
 use crate::cx::Env;
 use crate::deadlines::Timer;

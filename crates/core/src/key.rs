@@ -11,7 +11,8 @@ use crate::ring::Token;
 
 /// A bucket type, bucket and key, with the [`Token`] that they hash to.
 ///
-/// Keys are cheap to clone. They are ordered by token first, so that each partition is a contiguous range of an ordered store.
+/// Keys are cheap to clone. They are ordered by token first, so that each partition is a contiguous range of
+/// an ordered store.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Key {
     /// Stored outside `parts`, so that most comparisons do not have to follow the pointer.
@@ -24,7 +25,8 @@ const LENGTH_BYTES: usize = size_of::<u64>();
 
 #[derive(PartialEq, Eq)]
 struct Parts {
-    /// The bucket type, bucket and key, each prefixed with its little-endian length. These are the [canonical bytes](crate::canonical) of the three names, so a single write hashes them.
+    /// The bucket type, bucket and key, each prefixed with its little-endian length. These are the [canonical
+    /// bytes](crate::canonical) of the three names, so a single write hashes them.
     bytes: Box<[u8]>,
     bucket_type_end: usize,
     bucket_end: usize,
@@ -64,7 +66,8 @@ impl Key {
         Self { token: Token::of(bucket_type, bucket, key), parts: Parts::new(bucket_type, bucket, key) }
     }
 
-    /// Returns a lower bound for all keys with `token`. Its names are all empty, so it sorts before them, and no client can use it.
+    /// Returns a lower bound for all keys with `token`. Its names are all empty, so it sorts before them, and
+    /// no client can use it.
     pub fn before(token: Token) -> Self {
         Self { token, parts: Parts::new(b"", b"", b"") }
     }

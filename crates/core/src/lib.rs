@@ -1,5 +1,5 @@
-//! Implements the protocol core of Cartwheel: an always-writable, leaderless key-value store modelled on Amazon's
-//! Dynamo (SOSP 2007). The core is a single *sans-IO* state machine: it does no I/O itself.
+//! Implements the protocol core of Cartwheel: an always-writable, leaderless key-value store modelled on
+//! Amazon's Dynamo (SOSP 2007). The core is a single *sans-IO* state machine: it does no I/O itself.
 //!
 //! ```
 //! use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
@@ -34,24 +34,26 @@
 //!
 //! # The contract
 //!
-//! The driver passes one [`Input`] and the current time to [`Node::handle`], and the node adds [`Output`]s to the
-//! caller's [`Outbox`]. The node never blocks and never reads a clock. It draws all random numbers from the seed in its
-//! [`Boot`], and it never depends on the order of a hash table or on floating-point numbers. Therefore **the same
-//! inputs at the same times give the same outputs, bit for bit, on every platform.** The list of inputs is a complete
-//! trace of the node. Replay in the simulator and the flight recorder depend on this.
+//! The driver passes one [`Input`] and the current time to [`Node::handle`], and the node adds [`Output`]s to
+//! the caller's [`Outbox`]. The node never blocks and never reads a clock. It draws all random numbers from
+//! the seed in its [`Boot`], and it never depends on the order of a hash table or on floating-point numbers.
+//! Therefore **the same inputs at the same times give the same outputs, bit for bit, on every platform.** The
+//! list of inputs is a complete trace of the node. Replay in the simulator and the flight recorder depend on
+//! this.
 //!
 //! The driver has three duties:
 //!
 //! 1. It carries out the outputs in the order in which the node added them.
 //! 2. It executes storage requests as described in [`storage`].
-//! 3. It calls [`Node::handle`] with [`Input::Timeout`] when the time returned by [`Node::next_timeout`] has come.
+//! 3. It calls [`Node::handle`] with [`Input::Timeout`] when the time returned by [`Node::next_timeout`] has
+//!    come.
 //!
 //! Messages may be lost, repeated, delayed or reordered.
 //!
 //! # The promise
 //!
-//! A put that was answered with success is never lost while fewer than W of the nodes that acknowledged it lose their
-//! disks. A put is never refused because a replica is down, as long as W nodes can be reached.
+//! A put that was answered with success is never lost while fewer than W of the nodes that acknowledged it
+//! lose their disks. A put is never refused because a replica is down, as long as W nodes can be reached.
 //!
 //! Three parts of the code keep this promise:
 //!

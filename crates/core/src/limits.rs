@@ -1,4 +1,5 @@
-//! Limits on what a key remembers. Real nodes always use the defaults. The simulator lowers them, so that short runs reach them.
+//! Limits on what a key remembers. Real nodes always use the defaults. The simulator lowers them, so that
+//! short runs reach them.
 
 use crate::datatype::{DEFERRED_MAX, REQUESTS_MAX};
 
@@ -8,11 +9,13 @@ use crate::datatype::{DEFERRED_MAX, REQUESTS_MAX};
 pub struct Limits {
     /// The number of request IDs that a counter remembers per node.
     pub names_max: usize,
-    /// The maximum number of numbered retries that a key remembers, even if its causal history has room for more.
+    /// The maximum number of numbered retries that a key remembers, even if its causal history has room for
+    /// more.
     pub retries_max: usize,
     /// The maximum number of deferred removes in one value.
     pub deferred_max: usize,
-    /// Whether counters keep request IDs beyond `names_max`, as requested by [`Update::KeepingNames`](crate::internal::Update::KeepingNames).
+    /// Whether counters keep request IDs beyond `names_max`, as requested by
+    /// [`Update::KeepingNames`](crate::internal::Update::KeepingNames).
     pub(crate) keeps_names: bool,
 }
 

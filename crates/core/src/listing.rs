@@ -1,12 +1,17 @@
 //! Listings: queries for the keys of a bucket, the buckets of a type, or the entries of an index.
 //!
-//! No single node has all the data, so the coordinator ([`Input::Coverage`](crate::Input::Coverage)) selects a *cover*: a few nodes that between them include a home of every partition. Each node sends its entries in order, page by page, and the coordinator merges them into one sorted list without duplicates.
+//! No single node has all the data, so the coordinator ([`Input::Coverage`](crate::Input::Coverage)) selects
+//! a *cover*: a few nodes that between them include a home of every partition. Each node sends its entries in
+//! order, page by page, and the coordinator merges them into one sorted list without duplicates.
 //!
 //! **Guarantees.** As in Riak, they are those of a read with R = 1: each key is read from one of its homes.
 //!
-//! - The list contains what that home stores at the time of the query. It omits a write that the home has missed, until hint delivery or anti-entropy repairs that.
-//! - A key that all its homes store, and that no client writes or deletes during the listing, is listed exactly once.
-//! - After a bucket's number of homes is increased, its old keys may exist only on their first homes for a while. They are listed unless such a home is unavailable.
+//! - The list contains what that home stores at the time of the query. It omits a write that the home has
+//!   missed, until hint delivery or anti-entropy repairs that.
+//! - A key that all its homes store, and that no client writes or deletes during the listing, is listed
+//!   exactly once.
+//! - After a bucket's number of homes is increased, its old keys may exist only on their first homes for a
+//!   while. They are listed unless such a home is unavailable.
 //! - Only versions that a get would return count.
 //! - A home that lost its disk is not asked about a partition that it has not recovered.
 //!
@@ -47,8 +52,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The entries that a listing looks for. Deleted keys are never listed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Query {
-    /// The buckets of a type that have at least one key. Each result is an [`Entry`] without a term, with the name of
-    /// the bucket as its key.
+    /// The buckets of a type that have at least one key. Each result is an [`Entry`] without a term, with the
+    /// name of the bucket as its key.
     Buckets { bucket_type: Bytes },
     /// The keys of a bucket. Each result is an [`Entry`] without a term.
     Keys { bucket: Bucket, span: Span },
@@ -122,7 +127,8 @@ pub struct Scan {
     pub now: WallTime,
 }
 
-/// Omits `now`, so that traces have the same digests in all releases. A trace records the time of each input anyway.
+/// Omits `now`, so that traces have the same digests in all releases. A trace records the time of each input
+/// anyway.
 impl Hash for Scan {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { query, partitions, after, limit, one_value, now: _ } = self;
@@ -144,7 +150,8 @@ impl Scan {
 /// One page of entries from a store, in order and without duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct EntryPage {
-    /// Limited in number and size. May be empty even if more entries follow, because the store limits the time spent on one page.
+    /// Limited in number and size. May be empty even if more entries follow, because the store limits the
+    /// time spent on one page.
     pub entries: Vec<Entry>,
     /// The entry after which the next page starts, or `None` if this is the last page.
     pub next: Option<Entry>,
@@ -156,7 +163,8 @@ pub struct ListingRequest {
     pub op: ListingOp,
 }
 
-/// An operation on a listing. The client pulls the listing part by part, and the node fetches the next part only on request.
+/// An operation on a listing. The client pulls the listing part by part, and the node fetches the next part
+/// only on request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ListingOp {
     Begin(Box<Listing>),
@@ -223,7 +231,8 @@ impl core::fmt::Display for ListingError {
 
 impl core::error::Error for ListingError {}
 
-/// A request for one page, or its reply. The coordinator chooses `op`, and the reply echoes it. `n` is the number of homes of the keys being listed.
+/// A request for one page, or its reply. The coordinator chooses `op`, and the reply echoes it. `n` is the
+/// number of homes of the keys being listed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ListingMessage {
     Ask { op: OpId, n: u8, scan: Box<Scan> },
@@ -232,7 +241,8 @@ pub enum ListingMessage {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Refusal {
-    /// The node is not a home of these partitions, or has not recovered them. The coordinator must ask other homes.
+    /// The node is not a home of these partitions, or has not recovered them. The coordinator must ask other
+    /// homes.
     NotHere(Vec<Partition>),
     /// The node has too many requests in flight, or has just started and is not ready yet.
     Overloaded,

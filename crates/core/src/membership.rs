@@ -1,4 +1,5 @@
-//! Cluster membership and partition ownership, and the gossip by which all nodes come to agree on them (section 4.8 of the Dynamo paper).
+//! Cluster membership and partition ownership, and the gossip by which all nodes come to agree on them
+//! (section 4.8 of the Dynamo paper).
 
 mod backup_restore;
 mod cancel;

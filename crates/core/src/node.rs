@@ -1,6 +1,8 @@
 //! [`Node`] owns the state machines, and passes each input to the one that handles it.
 //!
-//! A client's request enters in [`clients`], and continues in the [coordinator](crate::coordinator). Its messages to other nodes, and their replies, arrive in [`replicas`]. The results from the local disk arrive in [`storage`].
+//! A client's request enters in [`clients`], and continues in the [coordinator](crate::coordinator). Its
+//! messages to other nodes, and their replies, arrive in [`replicas`]. The results from the local disk arrive
+//! in [`storage`].
 
 mod admin;
 mod admission;
@@ -137,7 +139,8 @@ impl Node {
         }
     }
 
-    /// Reports the load of `replica` to a [stateful read policy](crate::read_policy::StatefulReadPolicy). Call this just before the node handles that replica's reply.
+    /// Reports the load of `replica` to a [stateful read policy](crate::read_policy::StatefulReadPolicy).
+    /// Call this just before the node handles that replica's reply.
     pub fn report_load(&mut self, replica: NodeId, queue: u32, service_time: Duration) {
         self.env.read_planner.on_load(replica, ReplicaLoad { queue, service_time });
     }

@@ -1,4 +1,5 @@
-//! The complete settings of a node. [`Config`] cannot gain fields, because programs construct it with a struct literal.
+//! The complete settings of a node. [`Config`] cannot gain fields, because programs construct it with a
+//! struct literal.
 
 use core::ops::{Deref, DerefMut};
 use core::time::Duration;
@@ -6,25 +7,38 @@ use core::time::Duration;
 use crate::config::Config;
 use crate::internal::ReapLimits;
 
-/// The settings for [`Node::start`](crate::Node::start): a [`Config`], to which this type dereferences, and additional settings.
+/// The settings for [`Node::start`](crate::Node::start): a [`Config`], to which this type dereferences, and
+/// additional settings.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct NodeConfig {
     /// The settings common to all releases.
     pub base: Config,
-    /// How long a sole founding member with an empty disk listens for peers before it bootstraps a cluster, in case it has merely lost its disk. Must exceed the longest gap between a peer's connection attempts, which depends on the driver. Defaults to 0.
+    /// How long a sole founding member with an empty disk listens for peers before it bootstraps a cluster,
+    /// in case it has merely lost its disk. Must exceed the longest gap between a peer's connection attempts,
+    /// which depends on the driver. Defaults to 0.
     pub founding_wait: Duration,
-    /// Whether to allow sloppy reads. If homes are unreachable, fallbacks without the key then complete the quorum of a get, provided that a caught-up home or a node with a copy has replied. Otherwise, such a get fails.
+    /// Whether to allow sloppy reads. If homes are unreachable, fallbacks without the key then complete the
+    /// quorum of a get, provided that a caught-up home or a node with a copy has replied. Otherwise, such a
+    /// get fails.
     pub fallbacks_fill_reads: bool,
-    /// The limit on the expected wait for the store. The node rejects new requests at half of it, and the replication of other nodes' writes at the full limit. With `None`, only the number and size of waiting requests are limited.
+    /// The limit on the expected wait for the store. The node rejects new requests at half of it, and the
+    /// replication of other nodes' writes at the full limit. With `None`, only the number and size of waiting
+    /// requests are limited.
     pub storage_wait_max: Option<Duration>,
     /// Whether the node announces all optional protocol features to its peers. The driver must support them.
     pub announces_features: bool,
-    /// Whether values expire by the majority's clock rather than this node's. The driver must then pass [readings](crate::ClockReading) of the peers' clocks. Defaults to `true` if [`Config::expiry_interval`] is set.
+    /// Whether values expire by the majority's clock rather than this node's. The driver must then pass
+    /// [readings](crate::ClockReading) of the peers' clocks. Defaults to `true` if
+    /// [`Config::expiry_interval`] is set.
     pub compares_clocks: bool,
-    /// How long tombstones are kept after all members have agreed on them, so that a disk snapshot younger than that can be merged. With `None`, the default, they are reaped immediately.
+    /// How long tombstones are kept after all members have agreed on them, so that a disk snapshot younger
+    /// than that can be merged. With `None`, the default, they are reaped immediately.
     ///
-    /// Requires a [`Config::expiry_interval`], and a store that scans by [`Record::is_reapable`](crate::replica::Record::is_reapable) and [`Record::next_expiry`](crate::replica::Record::next_expiry). In such a store, shortening the retention affects only later tombstones.
+    /// Requires a [`Config::expiry_interval`], and a store that scans by
+    /// [`Record::is_reapable`](crate::replica::Record::is_reapable) and
+    /// [`Record::next_expiry`](crate::replica::Record::next_expiry). In such a store, shortening the
+    /// retention affects only later tombstones.
     pub tombstone_retention: Option<Duration>,
     pub(crate) reap_limits: ReapLimits,
     pub(crate) read_repairs_per_million: u32,

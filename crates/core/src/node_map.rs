@@ -1,4 +1,5 @@
-//! A map with an entry per cluster member, optimized for lookups: they happen for every message, and members rarely change.
+//! A map with an entry per cluster member, optimized for lookups: they happen for every message, and members
+//! rarely change.
 
 use alloc::vec::Vec;
 
@@ -37,7 +38,8 @@ impl<V> NodeMap<V> {
         self.position(node).ok().map(|index| &mut self.0[index].1)
     }
 
-    /// Equivalent to a binary search, but takes constant time if the IDs are consecutive with at most one missing.
+    /// Equivalent to a binary search, but takes constant time if the IDs are consecutive with at most one
+    /// missing.
     #[inline]
     pub fn position(&self, node: NodeId) -> Result<usize, usize> {
         let is_at = |index: usize| self.0.get(index).is_some_and(|(other, _)| *other == node);

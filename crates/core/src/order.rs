@@ -2,7 +2,8 @@
 
 use core::cmp::Ordering;
 
-/// Equivalent to `a.cmp(b)`. An empty slice often has a dangling pointer, which makes `memcmp` a hundred times slower on processors with masked loads.
+/// Equivalent to `a.cmp(b)`. An empty slice often has a dangling pointer, which makes `memcmp` a hundred
+/// times slower on processors with masked loads.
 #[inline]
 pub(crate) fn compare_bytes(a: &[u8], b: &[u8]) -> Ordering {
     if a.is_empty() || b.is_empty() { a.len().cmp(&b.len()) } else { a.cmp(b) }

@@ -1,9 +1,11 @@
 //! Overload protection, which ensures that an overload ends when its cause does.
 //!
-//! A slow replica looks like a failed one, and the remedy for a failed one is more work: a fallback, a hint, a second message. If all replicas are slow, that work keeps them slow. Three rules prevent this:
+//! A slow replica looks like a failed one, and the remedy for a failed one is more work: a fallback, a hint,
+//! a second message. If all replicas are slow, that work keeps them slow. Three rules prevent this:
 //!
 //! - A node admits work according to its expected wait for the store, and sheds [optional work](Work) first.
-//! - While the cluster is busy, extra work on account of replicas that are merely slow has a [budget](RetryBudget).
+//! - While the cluster is busy, extra work on account of replicas that are merely slow has a
+//!   [budget](RetryBudget).
 //! - A write that times out before the store has started it is dropped (`coordinator/put.rs`).
 
 mod store_queue;
@@ -19,7 +21,8 @@ use crate::time::Instant;
 /// The kinds of work, in the order in which a node sheds them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
-    /// Work that can wait, or that helps only if a message was lost. Beyond its limit, it draws on the budget.
+    /// Work that can wait, or that helps only if a message was lost. Beyond its limit, it draws on the
+    /// budget.
     Extra,
     /// Work done in place of a home, which costs the cluster more than it would at the home itself.
     Fallback,
@@ -30,7 +33,8 @@ pub(crate) enum Work {
 }
 
 impl Work {
-    /// Returns how long this work may wait, in sixteenths of [`storage_wait_max`](crate::NodeConfig::storage_wait_max).
+    /// Returns how long this work may wait, in sixteenths of
+    /// [`storage_wait_max`](crate::NodeConfig::storage_wait_max).
     fn sixteenths(self) -> u32 {
         match self {
             Self::Extra => 1,
@@ -91,13 +95,15 @@ impl Cx<'_> {
         [&storage.reads, &storage.updates].iter().any(|queue| !queue.admits(self.time(), Work::Extra))
     }
 
-    /// Returns whether this node may cause one piece of [extra work](Work::Extra), and charges the budget for it.
+    /// Returns whether this node may cause one piece of [extra work](Work::Extra), and charges the budget for
+    /// it.
     pub fn take_extra_work(&mut self) -> bool {
         let is_busy = self.time() < self.env.retry_budget.busy_until || self.has_backlog();
         !is_busy || self.env.retry_budget.spend()
     }
 
-    /// Returns whether a request may try another node because `node` is late. If `node` is completely silent, that is not extra work: the other node merely takes over its load.
+    /// Returns whether a request may try another node because `node` is late. If `node` is completely silent,
+    /// that is not extra work: the other node merely takes over its load.
     pub fn may_replace(&mut self, node: NodeId) -> bool {
         self.silence_of(node) >= self.env.config.replica_timeout || self.take_extra_work()
     }
@@ -107,7 +113,8 @@ impl Cx<'_> {
         self.time().since(self.env.liveness.last_heard(node))
     }
 
-    /// Returns whether a request has used up half of its own timeout, or of the default one. From then on it tries every means to succeed.
+    /// Returns whether a request has used up half of its own timeout, or of the default one. From then on it
+    /// tries every means to succeed.
     pub fn is_urgent(&self, started_at: Instant, expires_at: Instant) -> bool {
         self.time().since(started_at) >= expires_at.since(started_at).min(self.env.config.request_timeout) / 2
     }

@@ -43,7 +43,9 @@ impl PeerRequests {
         self.0.insert(op, requester);
     }
 
-    /// Returns the state machine that is waiting for a reply to `op`, or `None` if the request has ended or nothing depends on the reply. Gets, puts, forwards and rescues send a request to several nodes, and [end](Self::end) it themselves. The others send each request to one node, so the first reply ends it.
+    /// Returns the state machine that is waiting for a reply to `op`, or `None` if the request has ended or
+    /// nothing depends on the reply. Gets, puts, forwards and rescues send a request to several nodes, and
+    /// [end](Self::end) it themselves. The others send each request to one node, so the first reply ends it.
     pub fn on_reply(&mut self, op: OpId) -> Option<Requester> {
         let requester = *self.0.get(&op)?;
         if !matches!(requester, Requester::Gets | Requester::Puts | Requester::Forwards | Requester::Rescue) {

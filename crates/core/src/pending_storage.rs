@@ -63,7 +63,8 @@ pub(crate) enum Waiter {
     ReapAnswer { from: NodeId, op: OpId, keys: Vec<(Key, Digest)> },
     /// Reaping deletes a tombstone.
     ReapDrop,
-    /// The reaper gives a tombstone its retention timestamp, and may reap it only while the ring is still `ring`.
+    /// The reaper gives a tombstone its retention timestamp, and may reap it only while the ring is still
+    /// `ring`.
     ReapStamp { ring: crate::ring::RingVersion },
     /// Membership saves the cluster state.
     ClusterSaved,
@@ -79,7 +80,8 @@ pub(crate) enum Waiter {
     Expiry,
 }
 
-/// The storage requests in flight. Tickets increase, and the store completes requests roughly in that order, so both queues remove entries near the front.
+/// The storage requests in flight. Tickets increase, and the store completes requests roughly in that order,
+/// so both queues remove entries near the front.
 #[derive(Debug, Default)]
 pub(crate) struct PendingStorage {
     last_ticket: u64,
@@ -168,7 +170,8 @@ impl PendingStorage {
         self.unsynced.pop_front_if(|(ticket, _)| *ticket <= through).map(|(_, update)| update)
     }
 
-    /// Removes and returns all updates that are waiting for a sync. After a failed sync, they may or may not be durable.
+    /// Removes and returns all updates that are waiting for a sync. After a failed sync, they may or may not
+    /// be durable.
     pub fn take_unsynced(&mut self) -> impl Iterator<Item = UnsyncedUpdate> + use<> {
         core::mem::take(&mut self.unsynced).into_iter().map(|(_, update)| update)
     }
@@ -206,7 +209,8 @@ impl PendingStorage {
         self.progress_at = now;
     }
 
-    /// Returns the time since which the store has neither applied nor synced an update, or `None` if it has none pending.
+    /// Returns the time since which the store has neither applied nor synced an update, or `None` if it has
+    /// none pending.
     pub fn busy_since(&self) -> Option<Instant> {
         (self.updates_waiting > 0 || !self.unsynced.is_empty()).then_some(self.progress_at)
     }
@@ -215,7 +219,8 @@ impl PendingStorage {
         self.waiting.len() + self.unsynced.len()
     }
 
-    /// Returns whether only periodic scans are pending. They change nothing, and their timers can coincide with any other timer every time.
+    /// Returns whether only periodic scans are pending. They change nothing, and their timers can coincide
+    /// with any other timer every time.
     pub fn has_only_routine_scans(&self) -> bool {
         self.waiters().all(|waiter| matches!(waiter, Waiter::ReapScan | Waiter::ExpiryScan))
     }

@@ -1,6 +1,8 @@
 //! Accounting for the bytes of the values waiting in a queue.
 //!
-//! Each change to a [large](DataType::is_large) set or map queues a full new version, but the versions share nearly all of their memory. Such a value is therefore counted once, plus each additional version's delta from the previous one.
+//! Each change to a [large](DataType::is_large) set or map queues a full new version, but the versions share
+//! nearly all of their memory. Such a value is therefore counted once, plus each additional version's delta
+//! from the previous one.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -17,7 +19,8 @@ pub struct QueuedValues {
     is_by_memory: bool,
 }
 
-/// The key under which the versions of one value are grouped. An actor belongs to a single key, so a clock's first actor identifies the value. The number distinguishes copies that share no memory.
+/// The key under which the versions of one value are grouped. An actor belongs to a single key, so a clock's
+/// first actor identifies the value. The number distinguishes copies that share no memory.
 type Family = (Actor, usize);
 
 #[derive(Debug)]
@@ -42,7 +45,8 @@ impl Charge {
 }
 
 impl QueuedValues {
-    /// Creates a total in which a copy counts in full if it shares no memory with the others, for example because it was decoded separately.
+    /// Creates a total in which a copy counts in full if it shares no memory with the others, for example
+    /// because it was decoded separately.
     ///
     /// Equal inputs can then give different totals, so the core must not use this: a replay would diverge.
     pub fn by_memory() -> Self {

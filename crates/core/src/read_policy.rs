@@ -1,6 +1,8 @@
 //! Read policies, which decide which homes (primary replicas) a get contacts, and when.
 //!
-//! A policy can save messages or time, but cannot weaken a quorum: the coordinator counts replies as usual, and contacts additional homes as soon as those already asked are too few for R or PR. A get does, however, repair only the homes that it has asked.
+//! A policy can save messages or time, but cannot weaken a quorum: the coordinator counts replies as usual,
+//! and contacts additional homes as soon as those already asked are too few for R or PR. A get does, however,
+//! repair only the homes that it has asked.
 
 mod stateful;
 
@@ -15,7 +17,8 @@ use crate::id::NodeId;
 /// The minimum adaptive hedge delay. Below it, the timer would cost more than the hedge can save.
 const HEDGE_DELAY_MIN: Duration = Duration::from_millis(2);
 
-/// One hedged get in this many asks all homes. Otherwise, a home that was slow once would never be measured or repaired again.
+/// One hedged get in this many asks all homes. Otherwise, a home that was slow once would never be measured
+/// or repaired again.
 const ALL_HOMES_ONE_IN: u32 = 32;
 
 /// How a client's get chooses the homes to contact.
@@ -43,7 +46,8 @@ pub enum ReadPolicy {
 pub struct CustomReadPolicy {
     /// The name that identifies the policy.
     pub name: &'static str,
-    /// Returns the reads to issue, preferred homes first. Omitted homes are asked only when needed. Duplicates and nodes that are not homes are ignored.
+    /// Returns the reads to issue, preferred homes first. Omitted homes are asked only when needed.
+    /// Duplicates and nodes that are not homes are ignored.
     ///
     /// Must be pure, so that a seed determines its run.
     pub plan: fn(&ReadChoice<'_>) -> Vec<PlannedRead>,
@@ -129,11 +133,13 @@ impl ReadPolicy {
 }
 
 impl ReadChoice<'_> {
-    /// Turns the reads that a policy requested into a plan that has each home exactly once, with a delay of at most `delay_max`, sorted by delay.
+    /// Turns the reads that a policy requested into a plan that has each home exactly once, with a delay of
+    /// at most `delay_max`, sorted by delay.
     pub(crate) fn complete(&self, requested: Vec<PlannedRead>, delay_max: Duration) -> Vec<PlannedRead> {
         let mut plan: Vec<PlannedRead> = Vec::with_capacity(self.homes.len());
         for PlannedRead { home, after } in requested.into_iter().chain(self.all_homes(delay_max)) {
-            if self.homes.iter().any(|known| known.node == home) && plan.iter().all(|read| read.home != home) {
+            if self.homes.iter().any(|known| known.node == home) && plan.iter().all(|read| read.home != home)
+            {
                 plan.push(PlannedRead { home, after: after.min(delay_max) });
             }
         }

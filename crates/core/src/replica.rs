@@ -1,4 +1,5 @@
-//! The replica's side of a node: the [record](Record) that it stores for each key, and the [updates](Update) that change it.
+//! The replica's side of a node: the [record](Record) that it stores for each key, and the [updates](Update)
+//! that change it.
 //!
 //! The state machines that serve, hand off, repair and delete records live here too, but are private.
 

@@ -1,6 +1,9 @@
 //! The consistent hashing ring: the token space, its partitions, and the nodes that store them.
 //!
-//! This is strategy 3 of the Dynamo paper (sections 4.2, 4.3 and 6.2): Q equal partitions, with Q fixed when the cluster is created. In the paper, the N *homes* (primary replicas) of a key follow from the order of the partitions' owners. Here, the ring lists the homes of each partition explicitly, so that the claim algorithm can choose each of them.
+//! This is strategy 3 of the Dynamo paper (sections 4.2, 4.3 and 6.2): Q equal partitions, with Q fixed when
+//! the cluster is created. In the paper, the N *homes* (primary replicas) of a key follow from the order of
+//! the partitions' owners. Here, the ring lists the homes of each partition explicitly, so that the claim
+//! algorithm can choose each of them.
 
 mod claim;
 mod layout;
@@ -27,14 +30,17 @@ pub use transition::{Phase, Placement, RingEpoch, RingVersion};
 use self::layout::Layout;
 use crate::id::NodeId;
 
-/// The maximum length of a preference list. If too few of its nodes are available, requests use other members.
+/// The maximum length of a preference list. If too few of its nodes are available, requests use other
+/// members.
 #[doc(hidden)]
 pub const PREFERENCE_LIST_MAX: usize = 32;
-/// The maximum number of homes across all partitions. If N times the number of partitions exceeds it, the ring lists fewer homes per partition, and the remaining homes are those of the following partitions.
+/// The maximum number of homes across all partitions. If N times the number of partitions exceeds it, the
+/// ring lists fewer homes per partition, and the remaining homes are those of the following partitions.
 #[doc(hidden)]
 pub const HOMES_MAX: usize = 1 << 19;
 
-/// The assignment of partitions to their homes. During a ring change, it also holds the next assignment. Cheap to clone.
+/// The assignment of partitions to their homes. During a ring change, it also holds the next assignment.
+/// Cheap to clone.
 ///
 /// ```
 /// use cartwheel_core::{Key, id::NodeId, ring::Ring};
@@ -59,7 +65,8 @@ struct Table {
 /// Why a [`Ring`] could not be created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RingError {
-    /// The number of partitions is not a power of two between [`Ring::PARTITIONS_MIN`] and [`Ring::PARTITIONS_MAX`].
+    /// The number of partitions is not a power of two between [`Ring::PARTITIONS_MIN`] and
+    /// [`Ring::PARTITIONS_MAX`].
     Partitions {
         /// The requested number of partitions.
         asked: u32,
@@ -76,8 +83,8 @@ impl Ring {
     /// The maximum number of partitions.
     pub const PARTITIONS_MAX: u32 = 1 << 16;
 
-    /// Creates a ring with `partitions` partitions, each with `n` of the `members` as its homes. The order of `members`
-    /// does not matter.
+    /// Creates a ring with `partitions` partitions, each with `n` of the `members` as its homes. The order of
+    /// `members` does not matter.
     pub fn new(members: &[NodeId], partitions: u32, n: u8) -> Result<Self, RingError> {
         if !partitions.is_power_of_two()
             || !(Self::PARTITIONS_MIN..=Self::PARTITIONS_MAX).contains(&partitions)
@@ -104,7 +111,8 @@ impl Ring {
         Self::settled(RingEpoch::FIRST, Arc::new(Layout::new(homes, partitions as usize)))
     }
 
-    /// Returns all nodes that are a home of some partition, now or after the current ring change, sorted by ID.
+    /// Returns all nodes that are a home of some partition, now or after the current ring change, sorted by
+    /// ID.
     pub fn members(&self) -> &[NodeId] {
         &self.0.members
     }
@@ -126,9 +134,11 @@ impl Ring {
         self.0.now.owners()
     }
 
-    /// Returns the homes that this ring lists, concatenated in partition order. Every partition has the same number.
+    /// Returns the homes that this ring lists, concatenated in partition order. Every partition has the same
+    /// number.
     ///
-    /// Rings created by older releases list only the owner of each partition. Use [`Ring::preference_list`] to find the homes of a key in any ring.
+    /// Rings created by older releases list only the owner of each partition. Use [`Ring::preference_list`]
+    /// to find the homes of a key in any ring.
     pub fn homes(&self) -> &[NodeId] {
         self.0.now.homes()
     }
@@ -138,7 +148,8 @@ impl Ring {
         self.owners()[partition.index()]
     }
 
-    /// Returns the nodes from which to *read* a key with this token: `n` homes, then fallbacks. During a ring change, a new home that may still lack data appears only as a fallback, if at all.
+    /// Returns the nodes from which to *read* a key with this token: `n` homes, then fallbacks. During a ring
+    /// change, a new home that may still lack data appears only as a fallback, if at all.
     pub fn preference_list(&self, token: Token, n: u8) -> PreferenceList {
         self.partition_preference_list(self.partition(token), n)
     }
@@ -148,8 +159,8 @@ impl Ring {
         self.partition_placement(partition, n).list
     }
 
-    /// Returns the homes in the [preference list](Self::partition_preference_list) of `partition`, without building
-    /// the list.
+    /// Returns the homes in the [preference list](Self::partition_preference_list) of `partition`, without
+    /// building the list.
     #[doc(hidden)]
     #[inline]
     pub fn read_homes(&self, partition: Partition, n: u8) -> &[NodeId] {
@@ -159,7 +170,8 @@ impl Ring {
         }
     }
 
-    /// Returns each set of homes in which a put to `partition` needs a quorum. During a ring change there are two sets, which may be equal.
+    /// Returns each set of homes in which a put to `partition` needs a quorum. During a ring change there are
+    /// two sets, which may be equal.
     #[doc(hidden)]
     #[inline]
     pub fn write_home_sets(&self, partition: Partition, n: u8) -> impl Iterator<Item = &[NodeId]> {

@@ -1,8 +1,13 @@
 //! Decides whether a node can trust its disk after a start.
 //!
-//! Disks get lost, damaged, cloned and restored from snapshots. A node on such a disk has forgotten writes that it acknowledged, so it must not count towards quorums. It may also have values whose tombstones the cluster has since reaped, which it must not bring back.
+//! Disks get lost, damaged, cloned and restored from snapshots. A node on such a disk has forgotten writes
+//! that it acknowledged, so it must not count towards quorums. It may also have values whose tombstones the
+//! cluster has since reaped, which it must not bring back.
 //!
-//! So a node starts in [`Stage::Checking`], and asks its peers what they remember of it. If [`detection`] finds that the disk is behind, then or later, the node moves to [`Stage::Stale`]. In both stages, the peers' answers are condensed into [`Evidence`](verdict::Evidence), from which a pure function derives the [`Verdict`]. Its table lists all cases.
+//! So a node starts in [`Stage::Checking`], and asks its peers what they remember of it. If [`detection`]
+//! finds that the disk is behind, then or later, the node moves to [`Stage::Stale`]. In both stages, the
+//! peers' answers are condensed into [`Evidence`](verdict::Evidence), from which a pure function derives the
+//! [`Verdict`]. Its table lists all cases.
 //!
 //! ```text
 //!              Serve
@@ -17,7 +22,9 @@
 //!   Stopped
 //! ```
 //!
-//! [`Startup`] owns all of this state, and has no side effects. Gossip passes it the peers' answers, and carries out its verdicts in `membership/gossip/startup_actions.rs`. Before a disk is quarantined, [`Rescue`] copies the [writes that only this node has](unreplicated) to other nodes.
+//! [`Startup`] owns all of this state, and has no side effects. Gossip passes it the peers' answers, and
+//! carries out its verdicts in `membership/gossip/startup_actions.rs`. Before a disk is quarantined,
+//! [`Rescue`] copies the [writes that only this node has](unreplicated) to other nodes.
 
 mod boot_log;
 mod detection;
@@ -81,9 +88,11 @@ pub(crate) struct Startup {
     survey: Survey,
     /// Empty except in [`Stage::Stale`] and [`Stage::Stopped`].
     stale: StaleDisk,
-    /// The last peer that rejected this process because it is connected to another with the same name, and when.
+    /// The last peer that rejected this process because it is connected to another with the same name, and
+    /// when.
     rejected_by: Option<(NodeId, Instant)>,
-    /// Where a disk that was kept had diverged from its original. The merged cluster state no longer shows that.
+    /// Where a disk that was kept had diverged from its original. The merged cluster state no longer shows
+    /// that.
     kept_fork: Option<Fork>,
     unreplicated: UnreplicatedWrites,
 
@@ -100,7 +109,8 @@ pub(crate) struct Startup {
     agreed_fence: u64,
     /// Whether the store has reported damage. Peers must learn that together with its new ID.
     is_store_damaged: bool,
-    /// Whether this boot has seen a ring without this node, so that the cluster's ID may have been settled without it.
+    /// Whether this boot has seen a ring without this node, so that the cluster's ID may have been settled
+    /// without it.
     has_waited_to_join: bool,
     /// When the node started, or was last contacted by a node that treats it as a member.
     quiet_since: Instant,
@@ -109,7 +119,8 @@ pub(crate) struct Startup {
 impl Startup {
     /// Creates the state machine, and removes its entries from the saved cluster state in `boot`.
     pub fn new(config: &Config, boot: &mut Boot, now: Now) -> Self {
-        // Without a saved state, the store counts as one that has lost data, and the node recovers from its peers.
+        // Without a saved state, the store counts as one that has lost data, and the node recovers from its
+        // peers.
         boot.cluster.take_if(|saved| saved.is_only_assumed());
         let unreplicated =
             UnreplicatedWrites::new(boot.cluster.as_mut().and_then(Cluster::take_unreplicated_boots));
@@ -150,7 +161,8 @@ impl Startup {
         self.stage == Stage::Stopped
     }
 
-    /// Returns whether the node has started without a cluster state, and has only assumptions about the cluster so far.
+    /// Returns whether the node has started without a cluster state, and has only assumptions about the
+    /// cluster so far.
     pub fn is_checking_new_disk(&self, env: &Env) -> bool {
         self.stage == Stage::Checking && env.boot.cluster.is_none()
     }
@@ -185,7 +197,8 @@ impl Startup {
         }
     }
 
-    /// Returns the reply to reads while this node cannot answer them. One that is only checking will soon serve all its data, so a recovering home must ask it again instead of continuing without it.
+    /// Returns the reply to reads while this node cannot answer them. One that is only checking will soon
+    /// serve all its data, so a recovering home must ask it again instead of continuing without it.
     pub fn reason_against_reads(&self) -> ReplicaError {
         match self.stage {
             Stage::Stale | Stage::Stopped => ReplicaError::Recovering,
@@ -198,7 +211,8 @@ impl Startup {
         self.stage = Stage::Serving;
     }
 
-    /// Enters [`Stage::Stale`]. `seen_boot` is the boot that peers know instead of this one, or else this one.
+    /// Enters [`Stage::Stale`]. `seen_boot` is the boot that peers know instead of this one, or else this
+    /// one.
     pub fn declare_stale(&mut self, now: Instant, seen_boot: u64) {
         self.stage = Stage::Stale;
         self.stale.seen_boot = seen_boot;
@@ -208,7 +222,8 @@ impl Startup {
         self.survey = Survey::new(now);
     }
 
-    /// Carries out [`Verdict::Keep`] or [`Verdict::KeepDespiteRisk`]. The node then checks with its peers as after a start. Returns the cluster's state as they know it.
+    /// Carries out [`Verdict::Keep`] or [`Verdict::KeepDespiteRisk`]. The node then checks with its peers as
+    /// after a start. Returns the cluster's state as they know it.
     pub fn keep_data(&mut self, env: &Env, now: Instant, verdict: Verdict) -> Arc<Cluster> {
         let latest = Arc::clone(self.latest_cluster(env));
         self.kept_fork = self.fork(env);
@@ -248,7 +263,8 @@ impl Startup {
     }
 }
 
-/// Returns the number by which the other members know this boot. It is higher than that of every boot that the saved cluster state lists for this store, some of which may have run on a copy.
+/// Returns the number by which the other members know this boot. It is higher than that of every boot that
+/// the saved cluster state lists for this store, some of which may have run on a copy.
 fn number_among_members(node: NodeId, boot: &Boot) -> u64 {
     let own = boot.cluster.as_ref().and_then(|cluster| cluster.members.get(&node));
     let last = own.and_then(|member| member.boots.get(&boot.store)).map_or(0, |last| last.number);

@@ -1,12 +1,13 @@
-//! The interface to the store. The core sends requests, and the store returns completions in any order, or not at all if it crashes.
+//! The interface to the store. The core sends requests, and the store returns completions in any order, or
+//! not at all if it crashes.
 //!
 //! Every store must honour this contract:
 //!
 //! 1. Updates of one key take effect in the order of their tickets. A read sees every update of its key whose
 //!    completion the core had received before it requested the read.
 //! 2. Each request completes exactly once, unless the node crashes.
-//! 3. The store sends `Synced { through }` only after a sync that covers every update with a ticket up to and including
-//!    `through`.
+//! 3. The store sends `Synced { through }` only after a sync that covers every update with a ticket up to and
+//!    including `through`.
 //! 4. After a failed sync, the store rejects all requests until it is reopened.
 //! 5. The core limits the number of requests in flight ([`Config::storage_inflight_max`](crate::Config)).
 
@@ -32,7 +33,8 @@ pub struct Ticket(pub u64);
 /// One page of the records that a scan returns.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Page {
-    /// The records' keys and versions, limited in both number and size. Never empty while more records remain.
+    /// The records' keys and versions, limited in both number and size. Never empty while more records
+    /// remain.
     pub records: Vec<(Key, Siblings)>,
     /// The key after which the next page starts, or `None` if this is the last page.
     pub next: Option<Key>,
@@ -50,7 +52,8 @@ pub struct RecordSummary {
 /// Why a storage request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StorageError {
-    /// An I/O error occurred, or the store rejected the request after an earlier failed sync. Nothing was changed.
+    /// An I/O error occurred, or the store rejected the request after an earlier failed sync. Nothing was
+    /// changed.
     Failed,
     /// The key's record failed its checksum. It was not changed.
     Corrupt,

@@ -3,7 +3,8 @@
 use core::ops::{Add, Sub};
 use core::time::Duration;
 
-/// Monotonic time, in nanoseconds since an epoch of the driver's choosing. It never decreases within one run of a node, and is meaningless on other nodes.
+/// Monotonic time, in nanoseconds since an epoch of the driver's choosing. It never decreases within one run
+/// of a node, and is meaningless on other nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(pub u64);
 
@@ -30,7 +31,9 @@ impl Sub for Instant {
 
 /// Wall-clock time, in microseconds since the Unix epoch according to this node's clock.
 ///
-/// Clocks differ between nodes, jump, and go backwards, so no safety property may depend on this time. Each version stores it for people to read. It orders versions only under last-write-wins and in buckets that return a single value. Expiry is decided by the majority's clocks.
+/// Clocks differ between nodes, jump, and go backwards, so no safety property may depend on this time. Each
+/// version stores it for people to read. It orders versions only under last-write-wins and in buckets that
+/// return a single value. Expiry is decided by the majority's clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WallTime(pub u64);
 

@@ -1,6 +1,8 @@
 //! Distinguishing a slow peer from a dead one, using reports from the links between nodes.
 //!
-//! Timeouts are meant for unresponsive peers. They must not abort a request whose bytes are still being transferred, because a retry would be no faster. Each progress report therefore extends the request's deadline. Without reports, all timeouts are fixed.
+//! Timeouts are meant for unresponsive peers. They must not abort a request whose bytes are still being
+//! transferred, because a retry would be no faster. Each progress report therefore extends the request's
+//! deadline. Without reports, all timeouts are fixed.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -12,7 +14,8 @@ use crate::id::{NodeId, OpId};
 use crate::internal::Message;
 use crate::time::Instant;
 
-/// A report about the link between two nodes, from the peer or from the node's own driver on the peer's behalf.
+/// A report about the link between two nodes, from the peer or from the node's own driver on the peer's
+/// behalf.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LinkMessage {
     /// Large messages are being transferred between the two nodes.
@@ -20,16 +23,19 @@ pub enum LinkMessage {
         /// The receiver's requests that are waiting for these messages.
         ops: Vec<OpId>,
     },
-    /// The longest recent round trip to the peer. Zero stands for any time that is negligible compared with the timeouts.
+    /// The longest recent round trip to the peer. Zero stands for any time that is negligible compared with
+    /// the timeouts.
     RoundTrip(Duration),
     /// An attempt to connect to the peer has failed, or has succeeded after such a failure.
     Connected(bool),
 }
 
 impl Cx<'_> {
-    /// Returns the minimum deadline for a request of `caller` whose transfer has made progress, or `None` if the client set its own timeout.
+    /// Returns the minimum deadline for a request of `caller` whose transfer has made progress, or `None` if
+    /// the client set its own timeout.
     ///
-    /// Only the node that the client is connected to knows whether it did, so a forwarder is sent a report and decides for itself.
+    /// Only the node that the client is connected to knows whether it did, so a forwarder is sent a report
+    /// and decides for itself.
     pub fn grant_time_for_transit(&mut self, caller: Caller, started_at: Instant) -> Option<Instant> {
         match caller {
             Caller::Client(call) if self.env.calls_with_timeout.contains(&call) => return None,
@@ -42,12 +48,15 @@ impl Cx<'_> {
         Some(limit.min(self.time() + self.env.config.request_timeout / 2))
     }
 
-    /// Returns how long to tolerate silence from `node`, given that it, its link or this node has recently been slow.
+    /// Returns how long to tolerate silence from `node`, given that it, its link or this node has recently
+    /// been slow.
     pub fn patience_with(&self, node: NodeId) -> Duration {
         self.env.liveness.round_trip(node).saturating_mul(2).min(self.env.config.request_timeout / 2)
     }
 
-    /// Returns whether `node` has left the cluster, or has been unreachable for a full request timeout: it has ignored pings and sent nothing, or the link could not connect. Suspicion is not enough, because a distant node is suspected between its messages.
+    /// Returns whether `node` has left the cluster, or has been unreachable for a full request timeout: it
+    /// has ignored pings and sent nothing, or the link could not connect. Suspicion is not enough, because a
+    /// distant node is suspected between its messages.
     pub fn is_unreachable(&self, node: NodeId) -> bool {
         let liveness = &self.env.liveness;
         let has_lasted = |since: Instant| self.time().since(since) >= self.env.config.request_timeout;
@@ -56,7 +65,8 @@ impl Cx<'_> {
             || self.env.cluster.is_gone(node)
     }
 
-    /// Records whether the link to `node` could connect. A link reconnects only when it has a message to send, so the node is pinged while it is disconnected.
+    /// Records whether the link to `node` could connect. A link reconnects only when it has a message to
+    /// send, so the node is pinged while it is disconnected.
     pub fn on_connected(&mut self, node: NodeId, is_connected: bool) {
         let since = (!is_connected).then(|| self.time());
         self.env.liveness.set_unconnected_since(node, since);

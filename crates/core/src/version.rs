@@ -1,8 +1,12 @@
 //! The versions of one key, and the rules that decide which of them survive.
 //!
-//! Each [`Version`] has a [`Dot`], which identifies its write, and a causal history, which is the Dynamo paper's vector clock. Together they form a dotted version vector. A version is dropped only when the history of another version *contains its dot*, and a history contains only what was in the writer's [`Context`]. Concurrent versions survive as [`Siblings`].
+//! Each [`Version`] has a [`Dot`], which identifies its write, and a causal history, which is the Dynamo
+//! paper's vector clock. Together they form a dotted version vector. A version is dropped only when the
+//! history of another version *contains its dot*, and a history contains only what was in the writer's
+//! [`Context`]. Concurrent versions survive as [`Siblings`].
 //!
-//! Timestamps decide only in buckets whose [`Policy`] is last-write-wins, or shows one value. Such buckets lose writes.
+//! Timestamps decide only in buckets whose [`Policy`] is last-write-wins, or shows one value. Such buckets
+//! lose writes.
 
 mod attempts;
 mod context;

@@ -1,9 +1,8 @@
-//! The cost of anti-entropy between two nodes with a million keys each, measured by counting their messages. If 100 keys differ, the cost must match the theory for the trees' shape (one tree with 16^4 leaves per partition). If none differ, the nodes must exchange only the roots.
+//! The cost of anti-entropy between two nodes with a million keys each, measured by counting their messages.
+//! If 100 keys differ, the cost must match the theory for the trees' shape (one tree with 16^4 leaves per
+//! partition). If none differ, the nodes must exchange only the roots.
 
-#![expect(
-    clippy::disallowed_types,
-    reason = "floats only compare a measurement with the theory"
-)]
+#![expect(clippy::disallowed_types, reason = "floats only compare a measurement with the theory")]
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -270,9 +269,10 @@ impl Traffic {
     }
 }
 
-/// Returns the expected number of hashes if k keys differ. There are P partitions, each with a tree of fan-out b and
-/// depth d. The nodes exchange each root, and b hashes for each inner tree node with a difference below it. Level i has
-/// P b^i tree nodes, and each of them has a difference with probability 1 - (1 - 1 / (P b^i))^k.
+/// Returns the expected number of hashes if k keys differ. There are P partitions, each with a tree of
+/// fan-out b and depth d. The nodes exchange each root, and b hashes for each inner tree node with a
+/// difference below it. Level i has P b^i tree nodes, and each of them has a difference with probability 1 -
+/// (1 - 1 / (P b^i))^k.
 fn expected_hashes() -> f64 {
     let b = 16.0_f64;
     let p = f64::from(PARTITIONS);
@@ -304,7 +304,8 @@ fn the_cost_of_a_hundred_differences_matches_the_theory_and_equal_trees_cost_the
             "{traffic:?}"
         );
         for key in (from..from + DIFFERING).map(key) {
-            let [one, other] = [0, 1].map(|index| pair.peers[index].record(&pair.common, &key).siblings.digest());
+            let [one, other] =
+                [0, 1].map(|index| pair.peers[index].record(&pair.common, &key).siblings.digest());
             assert_eq!(one, other, "{key}");
         }
         let again = pair.compare_everything();

@@ -1,6 +1,8 @@
 //! Golden values for the hashes that nodes exchange or store on disk, taken from release 91872ac.
 //!
-//! Most of them depend on `std::hash::Hash`, so a new field, a different order of fields or variants, or a different compiler can change them. Nodes of two releases would then never agree. Never change a value here: hash a new field only if it is non-empty, as `Cluster` does.
+//! Most of them depend on `std::hash::Hash`, so a new field, a different order of fields or variants, or a
+//! different compiler can change them. Nodes of two releases would then never agree. Never change a value
+//! here: hash a new field only if it is non-empty, as `Cluster` does.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;

@@ -1,4 +1,5 @@
-//! Tests that drive a node as a program written for an older release would: with the frozen types and a custom store.
+//! Tests that drive a node as a program written for an older release would: with the frozen types and a
+//! custom store.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::Hash;

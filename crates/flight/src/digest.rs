@@ -19,7 +19,8 @@ pub struct OutputDigest {
 impl OutputDigest {
     /// Returns the digest of all outputs of one input, in order, and of the node's next timeout.
     ///
-    /// The digest is 32 bits of the xxh3 of their [canonical bytes](CanonicalBytes). With `Values::Hashes`, the outputs are [redacted](redact_output) first.
+    /// The digest is 32 bits of the xxh3 of their [canonical bytes](CanonicalBytes). With `Values::Hashes`,
+    /// the outputs are [redacted](redact_output) first.
     pub fn of(&mut self, outputs: &[Output], next: Option<Instant>, values: Values) -> u32 {
         self.bytes.clear();
         for output in outputs {

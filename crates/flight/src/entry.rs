@@ -46,7 +46,8 @@ pub struct BootStart {
 pub struct RecordedInput {
     pub now: Now,
     pub input: Input,
-    /// The digest of the resulting outputs, or `None` if the node exited before it finished handling the input.
+    /// The digest of the resulting outputs, or `None` if the node exited before it finished handling the
+    /// input.
     pub digest: Option<u32>,
 }
 
@@ -101,7 +102,8 @@ struct BootStartSchema {
     digest: u32,
 }
 
-/// An entry. Its times are relative to the previous entry, or to the segment header for the first entry of a frame.
+/// An entry. Its times are relative to the previous entry, or to the segment header for the first entry of a
+/// frame.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct EntrySchema {
     #[prost(uint64, tag = "1")]
@@ -170,7 +172,8 @@ impl Head {
     }
 }
 
-/// A batch of inputs, encoded as the content of a frame. Each entry is valid as soon as it is added, so that the input is recorded even if the node panics on it.
+/// A batch of inputs, encoded as the content of a frame. Each entry is valid as soon as it is added, so that
+/// the input is recorded even if the node panics on it.
 #[derive(Debug)]
 pub struct Entries {
     message: SplitMessage,
@@ -182,7 +185,8 @@ pub struct Entries {
     times: usize,
     pub(crate) first: u64,
     pub(crate) count: u64,
-    /// Whether deltas in this batch may have their bases in earlier batches, which must then be in the same segment.
+    /// Whether deltas in this batch may have their bases in earlier batches, which must then be in the same
+    /// segment.
     pub(crate) needs_bases: bool,
     /// Whether deltas in the next batch may have their bases in this one.
     pub(crate) leaves_bases: bool,
@@ -270,7 +274,8 @@ impl Entries {
         self.message.bytes.len()
     }
 
-    /// Appends the frame's content to `content`. `since` is the time in the segment header, and `written` tracks the values in earlier frames.
+    /// Appends the frame's content to `content`. `since` is the time in the segment header, and `written`
+    /// tracks the values in earlier frames.
     pub fn write(&mut self, since: Now, written: &mut WrittenValues, content: &mut Vec<u8>) {
         if self.count > 0 {
             let monotonic_ns = self.began.monotonic.0.wrapping_sub(since.monotonic.0);

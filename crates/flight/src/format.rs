@@ -1,4 +1,5 @@
-//! The frame format. After a `kill -9` at any byte, all complete frames are readable. Corrupted frames are detected.
+//! The frame format. After a `kill -9` at any byte, all complete frames are readable. Corrupted frames are
+//! detected.
 
 use bytes::Bytes;
 
@@ -12,8 +13,8 @@ pub const MAGIC_1: [u8; 8] = *b"CWFLGHT\x01";
 /// The size of a frame's length and checksum.
 pub(crate) const FRAME_HEAD_BYTES: usize = 8;
 
-/// The maximum size of a payload in bytes, before and after compression. An input contains at most one message, or one
-/// page of records.
+/// The maximum size of a payload in bytes, before and after compression. An input contains at most one
+/// message, or one page of records.
 pub const PAYLOAD_BYTES_MAX: usize = 512 << 20;
 
 /// The size of a payload's prefix, which holds its uncompressed length.
@@ -66,9 +67,11 @@ impl FrameEncoder {
     }
 }
 
-/// Writes `plain`, which must be at least 15 bytes long, as an LZ4 block without matches. Returns the size of the block.
+/// Writes `plain`, which must be at least 15 bytes long, as an LZ4 block without matches. Returns the size of
+/// the block.
 fn write_literals(plain: &[u8], block: &mut [u8]) -> usize {
-    // LZ4 encodes the length as 15 in the token plus the following bytes, up to and including the first one below 255.
+    // LZ4 encodes the length as 15 in the token plus the following bytes, up to and including the first one
+    // below 255.
     let full = (plain.len() - 15) / 255;
     let rest = (plain.len() - 15) % 255;
     block[0] = 15 << 4;
@@ -87,7 +90,8 @@ fn checksum(len: [u8; 4], payload: &[u8]) -> u32 {
 pub enum FrameOutcome {
     /// A valid frame: its content and its encoded size.
     Frame(Bytes, usize),
-    /// A frame with a wrong checksum or a payload that does not decompress. Holds its size according to its length field.
+    /// A frame with a wrong checksum or a payload that does not decompress. Holds its size according to its
+    /// length field.
     Damaged(usize),
     /// A frame that extends past the end of the input: it was only partly written, or its length is damaged.
     Torn,

@@ -1,14 +1,28 @@
-//! The flight recorder, which records all of a node's inputs with their exact times, in bounded disk space. A recorded boot (one run of the node's process) can be replayed to reproduce what the core did.
+//! The flight recorder, which records all of a node's inputs with their exact times, in bounded disk space. A
+//! recorded boot (one run of the node's process) can be replayed to reproduce what the core did.
 //!
-//! The core is a function of its settings, its [`Boot`](cartwheel_core::Boot) (which includes the seed) and the sequence of `(now, input)`, so those are what is recorded. Outputs are recorded only as one digest per input. The [`Recorder`] runs in the node: it collects the inputs, and a dedicated thread writes them. [`find`] and [`re_execute`] read recordings.
+//! The core is a function of its settings, its [`Boot`](cartwheel_core::Boot) (which includes the seed) and
+//! the sequence of `(now, input)`, so those are what is recorded. Outputs are recorded only as one digest per
+//! input. The [`Recorder`] runs in the node: it collects the inputs, and a dedicated thread writes them.
+//! [`find`] and [`re_execute`] read recordings.
 //!
 //! # Format
 //!
-//! A recording is a directory of *segments* named `NNNNNN.rec`. The numbering continues across restarts. A segment consists of the eight bytes [`MAGIC`](format::MAGIC), followed by *frames*. A frame consists of the payload length (32 bits, little-endian), a crc32c and the LZ4-compressed payload.
+//! A recording is a directory of *segments* named `NNNNNN.rec`. The numbering continues across restarts. A
+//! segment consists of the eight bytes [`MAGIC`](format::MAGIC), followed by *frames*. A frame consists of
+//! the payload length (32 bits, little-endian), a crc32c and the LZ4-compressed payload.
 //!
-//! The first frame is the segment header. It identifies the node and the boot, and holds the number of the first input. In the first segment of a boot, it also holds everything that was passed to the core at startup. Every other frame holds the number of its first input, followed by entries: a relative time, the digest of the outputs, and the input. Entries are encoded in protobuf, as in `cartwheel-wire`. Large values that the segment already contains are replaced by their hashes (`repeated_values.rs`). An input with large sets or maps is written as a [delta](cartwheel_wire::AmendmentWriter) against bases in the same segment.
+//! The first frame is the segment header. It identifies the node and the boot, and holds the number of the
+//! first input. In the first segment of a boot, it also holds everything that was passed to the core at
+//! startup. Every other frame holds the number of its first input, followed by entries: a relative time, the
+//! digest of the outputs, and the input. Entries are encoded in protobuf, as in `cartwheel-wire`. Large
+//! values that the segment already contains are replaced by their hashes (`repeated_values.rs`). An input
+//! with large sets or maps is written as a [delta](cartwheel_wire::AmendmentWriter) against bases in the same
+//! segment.
 //!
-//! A torn or damaged frame does not prevent reading the others. However, later references to its values cannot be resolved and stay hashes, and frames that need a base from it count as damaged. Gaps in the input numbers show which inputs are missing.
+//! A torn or damaged frame does not prevent reading the others. However, later references to its values
+//! cannot be resolved and stay hashes, and frames that need a base from it count as damaged. Gaps in the
+//! input numbers show which inputs are missing.
 
 mod digest;
 mod entry;

@@ -32,7 +32,8 @@ pub enum Item {
     Input(u64, Box<RecordedInput>),
     /// A one-line description of a damaged frame. Later frames are still readable.
     Damage(String),
-    /// A one-line description of unreadable bytes at the end of the segment, caused by a torn frame (as after a `kill -9`) or a damaged length.
+    /// A one-line description of unreadable bytes at the end of the segment, caused by a torn frame (as after
+    /// a `kill -9`) or a damaged length.
     Torn(String),
 }
 
@@ -59,7 +60,15 @@ impl Segment {
         let (head, offset) = head(path, &bytes)?;
         let values = (!bytes.starts_with(&MAGIC_1)).then(ReadValues::default);
         let amendments = AmendmentReader::default();
-        Ok(Self { head, path: path.to_owned(), bytes, offset, values, amendments, remaining: VecDeque::new() })
+        Ok(Self {
+            head,
+            path: path.to_owned(),
+            bytes,
+            offset,
+            values,
+            amendments,
+            remaining: VecDeque::new(),
+        })
     }
 }
 

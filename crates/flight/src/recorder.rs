@@ -31,7 +31,8 @@ const BATCH_SPAN: Duration = Duration::from_millis(20);
 pub struct Limits {
     /// The maximum size of all segments in the directory, in bytes.
     pub bytes_max: u64,
-    /// The number of bytes to keep free on the disk. Below that, the recorder deletes its oldest segments, and stops if that is not enough. 0 disables the check.
+    /// The number of bytes to keep free on the disk. Below that, the recorder deletes its oldest segments,
+    /// and stops if that is not enough. 0 disables the check.
     pub free_min: u64,
 }
 
@@ -53,7 +54,8 @@ pub struct Gauges {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordOutcome {
     Yes,
-    /// This many inputs were dropped because the write queue is full. Later inputs of this boot cannot be replayed.
+    /// This many inputs were dropped because the write queue is full. Later inputs of this boot cannot be
+    /// replayed.
     Dropped(u64),
     /// The disk has failed, and the recorder has stopped.
     Failed,
@@ -76,7 +78,8 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// Starts a recording in `dir`, creating the directory if needed, and spawns the writer thread. `outputs` holds the core's first outputs and its next timeout.
+    /// Starts a recording in `dir`, creating the directory if needed, and spawns the writer thread. `outputs`
+    /// holds the core's first outputs and its next timeout.
     pub fn begin(
         dir: &Path,
         limits: Limits,
@@ -104,7 +107,8 @@ impl Recorder {
         })
     }
 
-    /// Records an `input` that the node is about to handle. For a peer message, pass its encoding in `bytes` to save encoding it again.
+    /// Records an `input` that the node is about to handle. For a peer message, pass its encoding in `bytes`
+    /// to save encoding it again.
     pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
         match self.values {
             Values::Whole => self.add(now, input, bytes),

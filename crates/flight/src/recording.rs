@@ -10,7 +10,8 @@ use crate::entry::{BootStart, Origin};
 use crate::read::read_head;
 use crate::ring::{number_of, segments};
 
-/// The maximum search depth. Enough for a cluster directory with a data directory per node, each with a recording.
+/// The maximum search depth. Enough for a cluster directory with a data directory per node, each with a
+/// recording.
 const DEPTH_MAX: usize = 4;
 
 #[derive(Clone, Debug)]
@@ -33,7 +34,8 @@ impl BootRecording {
 
 #[derive(Debug, Default)]
 pub struct RecordingSet {
-    /// The boots, sorted by node. Within a directory they are in recording order, even if the clock was set back between them.
+    /// The boots, sorted by node. Within a directory they are in recording order, even if the clock was set
+    /// back between them.
     pub boots: Vec<BootRecording>,
     /// A one-line description of each unreadable segment or subdirectory.
     pub unreadable: Vec<String>,
@@ -47,7 +49,8 @@ pub enum FindError {
     Nothing { path: PathBuf },
 }
 
-/// Finds all recordings in `dirs` and their subdirectories. An unreadable subdirectory, such as `lost+found`, is an error only if its directory in `dirs` has no recording.
+/// Finds all recordings in `dirs` and their subdirectories. An unreadable subdirectory, such as `lost+found`,
+/// is an error only if its directory in `dirs` has no recording.
 pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
     let mut files = Vec::new();
     let mut found = RecordingSet::default();

@@ -1,6 +1,10 @@
 //! Redaction, which replaces each value with bytes of the same length derived from its hash.
 //!
-//! The core never reads the content of a value: it only counts the bytes, and tells versions apart by their dots. A node with redacted inputs therefore produces the same outputs as with the original inputs, except that their values are redacted (`tests/flight/laws.rs`). Equal values redact to equal bytes everywhere, so the recordings of different nodes are consistent. This is hashing, not encryption: anyone who guesses a value can verify the guess.
+//! The core never reads the content of a value: it only counts the bytes, and tells versions apart by their
+//! dots. A node with redacted inputs therefore produces the same outputs as with the original inputs, except
+//! that their values are redacted (`tests/flight/laws.rs`). Equal values redact to equal bytes everywhere, so
+//! the recordings of different nodes are consistent. This is hashing, not encryption: anyone who guesses a
+//! value can verify the guess.
 
 use std::sync::Arc;
 
@@ -126,7 +130,8 @@ fn redact_value(value: &Value) -> Value {
     }
 }
 
-/// Redacts an element of a data type. Distinct elements must stay distinct, or a set would count fewer bytes, so very short elements, which a hash would not hide anyway, are left unchanged.
+/// Redacts an element of a data type. Distinct elements must stay distinct, or a set would count fewer bytes,
+/// so very short elements, which a hash would not hide anyway, are left unchanged.
 fn redact_element(element: &Bytes) -> Bytes {
     const HIDES_NOTHING_BYTES: usize = 4;
     if element.len() <= HIDES_NOTHING_BYTES { element.clone() } else { redact(element) }

@@ -1,4 +1,6 @@
-//! Deduplication of values within a segment. A node handles most values more than once: when a client writes them, after its store has merged them, and on each get. A segment stores each large value once, and only its hash after that.
+//! Deduplication of values within a segment. A node handles most values more than once: when a client writes
+//! them, after its store has merged them, and on each get. A segment stores each large value once, and only
+//! its hash after that.
 //!
 //! If the frame with the value is damaged, later occurrences are read as [redacted](crate::redact) values.
 
@@ -14,7 +16,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 use crate::format::PAYLOAD_BYTES_MAX;
 use crate::redact::repeat_hash;
 
-/// The maximum size of the values in a segment that later inputs can refer to, in bytes. A reader keeps them in memory.
+/// The maximum size of the values in a segment that later inputs can refer to, in bytes. A reader keeps them
+/// in memory.
 const VALUES_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of stored values whose hashes the writer remembers.
 const STORED_VALUES_MAX: usize = 100_000;
@@ -37,7 +40,8 @@ impl Hasher for PrefixHasher {
 pub struct WrittenValues {
     hashes: HashSet<u128, BuildHasherDefault<PrefixHasher>>,
     bytes: usize,
-    /// The hashes of values read from the store, by [identity](Self::identity). Saves hashing a value again on each get.
+    /// The hashes of values read from the store, by [identity](Self::identity). Saves hashing a value again
+    /// on each get.
     stored: HashMap<u64, u128, BuildHasherDefault<PrefixHasher>>,
     scratch: CanonicalBytes,
 }
@@ -45,7 +49,9 @@ pub struct WrittenValues {
 impl WrittenValues {
     /// Appends `message` to `content`, replacing values that the segment already contains with their hashes.
     ///
-    /// After the number of values, it writes for each: the length of the preceding bytes, those bytes, twice the length of the value (plus 1 for a hash), and the value or its hash. The trailing bytes have no length prefix.
+    /// After the number of values, it writes for each: the length of the preceding bytes, those bytes, twice
+    /// the length of the value (plus 1 for a hash), and the value or its hash. The trailing bytes have no
+    /// length prefix.
     pub fn replace(&mut self, message: &SplitMessage, content: &mut Vec<u8>) {
         let mut from = 0;
         encode_varint(message.values().len() as u64, content);
@@ -63,7 +69,8 @@ impl WrittenValues {
         content.extend_from_slice(&message.bytes[from..]);
     }
 
-    /// Returns the hash of `value` if the segment already contains the value. Otherwise, the caller must write it.
+    /// Returns the hash of `value` if the segment already contains the value. Otherwise, the caller must
+    /// write it.
     fn add(&mut self, value: &LargeValue) -> Option<u128> {
         let identity = self.identity(value);
         if let Some(hash) = identity.and_then(|identity| self.stored.get(&identity)) {
@@ -84,7 +91,8 @@ impl WrittenValues {
         Some(hash)
     }
 
-    /// Identifies a stored value by its dot and its memory address. The dot alone would suffice, because versions are immutable, but a recording should also expose a bug that gives two values the same dot.
+    /// Identifies a stored value by its dot and its memory address. The dot alone would suffice, because
+    /// versions are immutable, but a recording should also expose a bug that gives two values the same dot.
     fn identity(&mut self, LargeValue { data, stored_as, .. }: &LargeValue) -> Option<u64> {
         self.scratch.clear();
         (stored_as.as_ref()?, data.as_ptr().addr(), data.len()).hash(&mut self.scratch);

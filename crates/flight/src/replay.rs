@@ -43,13 +43,17 @@ pub struct Outcome {
     /// The number of inputs executed. Up to `difference`, their outputs matched the recording.
     pub executed: u64,
     pub last: Option<Now>,
-    /// The first difference. Later inputs are still executed, but their outputs are not compared, because those inputs are responses to the recorded release's outputs.
+    /// The first difference. Later inputs are still executed, but their outputs are not compared, because
+    /// those inputs are responses to the recorded release's outputs.
     pub difference: Option<Difference>,
-    /// The number of the input on which the core panicked without an earlier difference. Later inputs were read but not executed.
+    /// The number of the input on which the core panicked without an earlier difference. Later inputs were
+    /// read but not executed.
     pub panicked: Option<u64>,
-    /// Whether the recording ends with the input on which the core panicked, which means that the recorded node panicked there too.
+    /// Whether the recording ends with the input on which the core panicked, which means that the recorded
+    /// node panicked there too.
     pub is_cut_short: bool,
-    /// A one-line description of each problem, such as a missing or unreadable part. Inputs after a gap were read but not executed.
+    /// A one-line description of each problem, such as a missing or unreadable part. Inputs after a gap were
+    /// read but not executed.
     pub notes: Vec<String>,
 }
 
@@ -72,9 +76,11 @@ struct Replay<'a> {
     outcome: Outcome,
 }
 
-/// Replays one boot up to the last input at or before `until`, and calls `watch` for each input. `watch` can stop the replay.
+/// Replays one boot up to the last input at or before `until`, and calls `watch` for each input. `watch` can
+/// stop the replay.
 ///
-/// After a gap in the inputs or a panic in the core, the remaining inputs are only read, and `watch` receives them without a node. Returns the outcome, and the node in its final state if it executed all inputs.
+/// After a gap in the inputs or a panic in the core, the remaining inputs are only read, and `watch` receives
+/// them without a node. Returns the outcome, and the node in its final state if it executed all inputs.
 pub fn re_execute(
     boot: &BootRecording,
     until: Option<Instant>,
@@ -166,7 +172,8 @@ impl Replay<'_> {
     fn compare(&mut self, index: Option<u64>, now: Now, input: Option<&Input>, digest: Option<u32>) {
         let (Some(node), Some(digest), None) = (&self.node, digest, &self.outcome.difference) else { return };
         let outputs = self.out.outputs();
-        // If the recording has only hashes of values, the node received those as its values, so its outputs are already redacted.
+        // If the recording has only hashes of values, the node received those as its values, so its outputs
+        // are already redacted.
         if digest != self.digest.of(outputs, node.next_timeout(), Values::Whole) {
             let outputs = outputs.iter().map(|output| format!("{output:?}")).collect();
             let input = input.map_or_else(|| "startup".to_owned(), |input| format!("{input:?}"));

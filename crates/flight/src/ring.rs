@@ -14,7 +14,8 @@ use crate::recorder::Limits;
 const SEGMENTS_MAX: usize = 10_000;
 const FREE_STEP_BYTES: u64 = 4 << 20;
 
-/// Returns the default size limit for the recordings in `dir`: 1 GiB or a sixteenth of the disk, whichever is smaller.
+/// Returns the default size limit for the recordings in `dir`: 1 GiB or a sixteenth of the disk, whichever is
+/// smaller.
 pub fn default_bytes_max(dir: &Path) -> u64 {
     // The recorder may not have created the directory yet.
     let disk = dir.ancestors().find_map(|dir| rustix::fs::statvfs(dir).ok());
@@ -77,7 +78,8 @@ impl Ring {
         Ok(file)
     }
 
-    /// Records the current size of the last segment. If a large input made it bigger than planned, deletes the oldest segments.
+    /// Records the current size of the last segment. If a large input made it bigger than planned, deletes
+    /// the oldest segments.
     pub fn set_last_size(&mut self, bytes: u64) -> io::Result<()> {
         if let Some((_, size)) = self.segments.back_mut() {
             *size = bytes;
@@ -93,7 +95,8 @@ impl Ring {
         self.limits.free_min = bytes;
     }
 
-    /// Deletes the oldest segments while the disk is low on space, which the store needs more. Returns an error if that is not enough.
+    /// Deletes the oldest segments while the disk is low on space, which the store needs more. Returns an
+    /// error if that is not enough.
     pub fn free_space(&mut self) -> io::Result<()> {
         while self.lacks_space() {
             match self.segments.pop_front() {
@@ -109,7 +112,8 @@ impl Ring {
         Ok(())
     }
 
-    /// Returns `true` if the disk is low on space. Returns `false` if the free space is unknown, in which case a full disk shows up as a write error.
+    /// Returns `true` if the disk is low on space. Returns `false` if the free space is unknown, in which
+    /// case a full disk shows up as a write error.
     fn lacks_space(&self) -> bool {
         let free_min = self.limits.free_min;
         let free = || {
@@ -136,7 +140,8 @@ impl Ring {
     }
 }
 
-/// Frees a deleted file's space in small steps, because the store's syncs stall while the disk discards blocks. A file that still has a hard link is left intact.
+/// Frees a deleted file's space in small steps, because the store's syncs stall while the disk discards
+/// blocks. A file that still has a hard link is left intact.
 fn shrink_if_deleted(file: &fs::File) -> io::Result<()> {
     let metadata = file.metadata()?;
     if metadata.nlink() > 0 {

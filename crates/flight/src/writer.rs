@@ -17,7 +17,8 @@ use crate::ring::Ring;
 const SEGMENTS: u64 = 16;
 /// Bounded because a reader loads a whole segment into memory.
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
-/// Without regular syncs, the operating system would flush hundreds of megabytes in one burst and stall the store's syncs.
+/// Without regular syncs, the operating system would flush hundreds of megabytes in one burst and stall the
+/// store's syncs.
 const SYNC_STEP_BYTES: u64 = 512 << 10;
 /// The writer skips syncs while more than this is queued, so that they do not cause dropped inputs.
 const QUEUED_BYTES_MAX: u64 = 8 << 20;
@@ -91,7 +92,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes `batch`. Starts a new segment if the current one is full, or if the inputs before the batch were dropped.
+    /// Writes `batch`. Starts a new segment if the current one is full, or if the inputs before the batch
+    /// were dropped.
     fn write_frame(&mut self, mut batch: Entries) -> io::Result<()> {
         self.gauges.queued.fetch_sub(batch.bytes() as u64, Ordering::Relaxed);
         self.ring.keep_free(self.gauges.free_min.load(Ordering::Relaxed));
@@ -129,7 +131,8 @@ impl Writer {
     }
 }
 
-/// Advises the operating system to evict the file's first `bytes` from the page cache. The node never reads its recordings, so they would only displace the store's tables. Failure is harmless.
+/// Advises the operating system to evict the file's first `bytes` from the page cache. The node never reads
+/// its recordings, so they would only displace the store's tables. Failure is harmless.
 #[cfg(target_os = "linux")]
 fn drop_from_page_cache(file: &File, bytes: u64) {
     let _result = rustix::fs::fadvise(file, 0, std::num::NonZero::new(bytes), rustix::fs::Advice::DontNeed);

@@ -1,4 +1,5 @@
-//! A small HTTP/1.1 client for talking to nodes, used by the `cartwheel` command and by test runs on real nodes and simulated machines.
+//! A small HTTP/1.1 client for talking to nodes, used by the `cartwheel` command and by test runs on real
+//! nodes and simulated machines.
 
 mod versions;
 

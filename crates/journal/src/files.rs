@@ -17,12 +17,14 @@ pub enum FileError {
 
 /// The files of one directory that only the journal uses.
 ///
-/// The effect of an operation is immediately visible to later operations, but survives a power cut only once a sync has covered it.
+/// The effect of an operation is immediately visible to later operations, but survives a power cut only once
+/// a sync has covered it.
 pub trait Files {
     /// Returns the names of all files, in any order.
     fn list(&self) -> Result<Vec<String>, FileError>;
 
-    /// Reads a range of a file. The result is short if the file ends first, and has zeros in place of unreadable data.
+    /// Reads a range of a file. The result is short if the file ends first, and has zeros in place of
+    /// unreadable data.
     fn read(&self, name: &str, bytes: Range<u64>) -> Result<Vec<u8>, FileError>;
 
     /// Writes `bytes` at offset `at`, creating the file if necessary and filling any gap with zeros.
@@ -33,7 +35,9 @@ pub trait Files {
         self.write(name, at, &padded::<PAGE_BYTES>(head, tail))
     }
 
-    /// Makes a file's contents and size durable. After an error, any part of the file may be missing from the disk, and a second sync may succeed without writing anything, so the journal never uses that file again.
+    /// Makes a file's contents and size durable. After an error, any part of the file may be missing from the
+    /// disk, and a second sync may succeed without writing anything, so the journal never uses that file
+    /// again.
     fn sync(&mut self, name: &str) -> Result<(), FileError>;
 
     /// Renames a file, replacing `to` if it exists.

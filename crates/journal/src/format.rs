@@ -11,7 +11,8 @@ pub const FRAMES_BEGIN: usize = 2 * PAGE_BYTES;
 const MAGIC: &[u8; 8] = b"CWJRNL\x01\0";
 const SEGMENT_HEADER_BYTES: usize = 36;
 const FRAME_HEADER_BYTES: usize = 20;
-/// The most known losses that fit in a header. Any others are reported on every start until their segments are retired.
+/// The most known losses that fit in a header. Any others are reported on every start until their segments
+/// are retired.
 const KNOWN_RANGES_MAX: usize = 200;
 const KNOWN_SEGMENTS_MAX: usize = 100;
 
@@ -64,7 +65,8 @@ impl SegmentHeader {
         page
     }
 
-    /// Parses the header at the start of a segment. If both copies are valid, the second wins, because it is newer.
+    /// Parses the header at the start of a segment. If both copies are valid, the second wins, because it is
+    /// newer.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let copies = bytes.chunks(PAGE_BYTES).take(2).filter_map(Self::read_page);
         copies.reduce(|first, second| Self {
@@ -90,7 +92,10 @@ fn encode_losses(DamageReport { damaged, lost_segments, .. }: &DamageReport) -> 
     let segments = lost_segments.iter().take(KNOWN_SEGMENTS_MAX);
     let mut bytes = Vec::from([ranges.len() as u8, segments.len() as u8]);
     bytes.extend(
-        ranges.flat_map(|(from, through)| [from, through]).chain(segments).flat_map(|number| number.to_le_bytes()),
+        ranges
+            .flat_map(|(from, through)| [from, through])
+            .chain(segments)
+            .flat_map(|number| number.to_le_bytes()),
     );
     [&crc32c::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
 }
@@ -107,7 +112,8 @@ fn decode_losses(bytes: &[u8]) -> Option<DamageReport> {
     })
 }
 
-/// The header of a frame. It is stored twice: before the payload, and at the very end of the frame's last page.
+/// The header of a frame. It is stored twice: before the payload, and at the very end of the frame's last
+/// page.
 ///
 /// | bytes | content |
 /// |---|---|
@@ -154,7 +160,8 @@ impl FrameHeader {
         frame_bytes(self.payload_bytes as usize)
     }
 
-    /// Returns the payload of the frame at offset `at`, if it is complete and its checksum matches. A frame with truncated padding is also invalid: the disk was full, and the journal rejected the batch.
+    /// Returns the payload of the frame at offset `at`, if it is complete and its checksum matches. A frame
+    /// with truncated padding is also invalid: the disk was full, and the journal rejected the batch.
     pub fn payload<'a>(&self, segment: &'a [u8], at: usize, salt: u32) -> Option<&'a [u8]> {
         let frame = segment.get(at..at + self.frame_bytes())?;
         let payload = &frame[FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + self.payload_bytes as usize];
@@ -168,13 +175,15 @@ fn frame_bytes(payload_bytes: usize) -> usize {
 
 /// Returns all readable frame headers of a segment with the offsets of their frames, ordered by offset.
 ///
-/// An offset can have several headers: one from an incomplete batch, and one from the seal that the batch was overwriting.
+/// An offset can have several headers: one from an incomplete batch, and one from the seal that the batch was
+/// overwriting.
 pub fn frame_headers(segment: &[u8], salt: u32) -> Vec<(usize, FrameHeader)> {
     let mut found = Vec::new();
     let pages = (0..).step_by(PAGE_BYTES).zip(segment.chunks(PAGE_BYTES));
     for (at, page) in pages.skip(FRAMES_BEGIN / PAGE_BYTES) {
         found.extend(FrameHeader::read(page, salt).map(|head| (at, head)));
-        let second = page.get(PAGE_BYTES - FRAME_HEADER_BYTES..).and_then(|tail| FrameHeader::read(tail, salt));
+        let second =
+            page.get(PAGE_BYTES - FRAME_HEADER_BYTES..).and_then(|tail| FrameHeader::read(tail, salt));
         found
             .extend(second.and_then(|head| Some(((at + PAGE_BYTES).checked_sub(head.frame_bytes())?, head))));
     }

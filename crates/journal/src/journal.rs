@@ -15,11 +15,14 @@ const NEXT: &str = "next";
 
 /// A durable, ordered sequence of batches.
 ///
-/// [`write`](Self::write) writes a batch, and [`sync`](Self::sync) makes it durable. Each batch must be synced before the next is written. Once the batches in the current segments are also stored elsewhere, [`rotate`](Self::rotate) and [`retire`](Self::retire) free those segments.
+/// [`write`](Self::write) writes a batch, and [`sync`](Self::sync) makes it durable. Each batch must be
+/// synced before the next is written. Once the batches in the current segments are also stored elsewhere,
+/// [`rotate`](Self::rotate) and [`retire`](Self::retire) free those segments.
 ///
 /// An opened journal writes nothing until [`begin`](Self::begin), so it can be opened on a full disk.
 ///
-/// If a batch cannot be written to either the current segment or a new one, the state of the disk is unknown, and every operation fails until the journal is reopened.
+/// If a batch cannot be written to either the current segment or a new one, the state of the disk is unknown,
+/// and every operation fails until the journal is reopened.
 #[derive(Clone, Debug)]
 pub struct Journal<F> {
     files: F,
@@ -45,7 +48,8 @@ pub struct Journal<F> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Nothing has been written since the journal was opened. If `rewrites_last` is set, `frame` holds the last batch, which may exist only in the page cache and must be rewritten.
+    /// Nothing has been written since the journal was opened. If `rewrites_last` is set, `frame` holds the
+    /// last batch, which may exist only in the page cache and must be rewritten.
     Opened { rewrites_last: bool },
     /// Everything is durable.
     Synced,
@@ -58,24 +62,27 @@ enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SegmentStart {
     Empty,
-    /// The segment is empty, and its header lists the losses in earlier segments that the store has acknowledged.
+    /// The segment is empty, and its header lists the losses in earlier segments that the store has
+    /// acknowledged.
     LossesKnown,
     /// The segment starts with the batch in `frame`, which has this sequence number.
     Frame(u64),
 }
 
 impl<F: Files> Journal<F> {
-    /// Creates a journal in an empty directory. `first` is the sequence number of its first batch. `salt` should be a random number, or at
-    /// least one that was not used recently.
+    /// Creates a journal in an empty directory. `first` is the sequence number of its first batch. `salt`
+    /// should be a random number, or at least one that was not used recently.
     pub fn create(files: F, first: u64, salt: u32) -> Result<Self, FileError> {
         let mut journal = Self::new(files, first, salt);
         journal.begin()?;
         Ok(journal)
     }
 
-    /// Opens the journal in a directory, and passes every readable batch and its sequence number to `take`. Batches up to `checkpoint` are also stored elsewhere, so the next batch always gets a higher number.
+    /// Opens the journal in a directory, and passes every readable batch and its sequence number to `take`.
+    /// Batches up to `checkpoint` are also stored elsewhere, so the next batch always gets a higher number.
     ///
-    /// A [loss](DamageReport::is_loss) is reported on every start until the caller calls [`acknowledge_losses`](Self::acknowledge_losses).
+    /// A [loss](DamageReport::is_loss) is reported on every start until the caller calls
+    /// [`acknowledge_losses`](Self::acknowledge_losses).
     pub fn open(
         files: F,
         checkpoint: u64,
@@ -120,7 +127,8 @@ impl<F: Files> Journal<F> {
         }
     }
 
-    /// Starts this run's first segment, if it has none yet. Afterwards, every batch that was replayed is durable. On [`NoRoom`](FileError::NoRoom), nothing has changed and the caller can retry.
+    /// Starts this run's first segment, if it has none yet. Afterwards, every batch that was replayed is
+    /// durable. On [`NoRoom`](FileError::NoRoom), nothing has changed and the caller can retry.
     pub fn begin(&mut self) -> Result<(), FileError> {
         match self.state {
             State::Opened { rewrites_last: true } => self.start_segment(SegmentStart::Frame(self.next - 1)),
@@ -130,7 +138,9 @@ impl<F: Files> Journal<F> {
         }
     }
 
-    /// Writes the bytes that `fill` appends as one batch, and returns its sequence number. The batch must not be empty, and the previous one must have been synced. On [`NoRoom`](FileError::NoRoom), the caller can retry.
+    /// Writes the bytes that `fill` appends as one batch, and returns its sequence number. The batch must not
+    /// be empty, and the previous one must have been synced. On [`NoRoom`](FileError::NoRoom), the caller can
+    /// retry.
     pub fn write(&mut self, fill: impl FnOnce(&mut Vec<u8>)) -> Result<u64, FileError> {
         self.begin()?;
         assert_eq!(self.state, State::Synced, "a batch must be synced before the next is written");
@@ -156,7 +166,8 @@ impl<F: Files> Journal<F> {
 
     /// Makes the last batch durable.
     ///
-    /// After a failed sync, the OS may treat data as written although it never reached the disk. The journal therefore abandons the file and rewrites the batch, which is still in memory, to a new one.
+    /// After a failed sync, the OS may treat data as written although it never reached the disk. The journal
+    /// therefore abandons the file and rewrites the batch, which is still in memory, to a new one.
     pub fn sync(&mut self) -> Result<(), FileError> {
         match self.state {
             State::Written => {}
@@ -176,7 +187,9 @@ impl<F: Files> Journal<F> {
         Ok(())
     }
 
-    /// Starts a new segment and returns the number of the old one. Once the batches in that segment and all earlier ones are also stored elsewhere, the caller can [retire](Self::retire) them. The last batch must have been synced. On [`NoRoom`](FileError::NoRoom), nothing has changed.
+    /// Starts a new segment and returns the number of the old one. Once the batches in that segment and all
+    /// earlier ones are also stored elsewhere, the caller can [retire](Self::retire) them. The last batch
+    /// must have been synced. On [`NoRoom`](FileError::NoRoom), nothing has changed.
     pub fn rotate(&mut self) -> Result<u64, FileError> {
         self.begin()?;
         assert_eq!(self.state, State::Synced, "a batch must be synced before a new segment starts");
@@ -186,17 +199,21 @@ impl<F: Files> Journal<F> {
         Ok(old)
     }
 
-    /// Records that the store has handled the reported losses, so that later starts do not report them. The last batch must have been synced.
+    /// Records that the store has handled the reported losses, so that later starts do not report them. The
+    /// last batch must have been synced.
     pub fn acknowledge_losses(&mut self) -> Result<(), FileError> {
         self.begin()?;
         assert_eq!(self.state, State::Synced, "a batch must be synced before a new segment starts");
         self.start_segment(SegmentStart::LossesKnown)
     }
 
-    /// Frees the segments up to and including `through`, which must precede the current one. All their batches must be stored elsewhere. One file is kept as a spare for a later segment to overwrite: its blocks are already allocated, so syncing it writes no metadata.
+    /// Frees the segments up to and including `through`, which must precede the current one. All their
+    /// batches must be stored elsewhere. One file is kept as a spare for a later segment to overwrite: its
+    /// blocks are already allocated, so syncing it writes no metadata.
     pub fn retire(&mut self, through: u64) -> Result<(), FileError> {
         assert!(through < self.segment, "the current segment cannot be retired");
-        // The new range is published before any file is renamed, because all segments in the published range must exist.
+        // The new range is published before any file is renamed, because all segments in the published range
+        // must exist.
         let span = Span { oldest: through + 1, newest: self.segment };
         span.write_new(&mut self.files)?;
         segments::publish(&mut self.files)?;
@@ -212,12 +229,15 @@ impl<F: Files> Journal<F> {
         if is_there { self.files.remove(SPARE) } else { Ok(()) }
     }
 
-    /// Returns `false` if a power cut could lose the last batch. That is possible even before [`begin`](Self::begin) has succeeded, because the batch may come from a process that was killed before it synced.
+    /// Returns `false` if a power cut could lose the last batch. That is possible even before
+    /// [`begin`](Self::begin) has succeeded, because the batch may come from a process that was killed before
+    /// it synced.
     pub fn is_durable(&self) -> bool {
         matches!(self.state, State::Synced | State::Opened { rewrites_last: false })
     }
 
-    /// Returns the number of bytes that the next start would replay, across all segments that cannot be retired yet.
+    /// Returns the number of bytes that the next start would replay, across all segments that cannot be
+    /// retired yet.
     pub fn bytes(&self) -> u64 {
         self.earlier_bytes + self.position
     }
@@ -235,7 +255,8 @@ impl<F: Files> Journal<F> {
         &mut self.files
     }
 
-    /// Abandons the failed file and writes the batch in `frame` to a new segment. If that also fails, the batch may or may not be on disk, so the error is never [`NoRoom`](FileError::NoRoom).
+    /// Abandons the failed file and writes the batch in `frame` to a new segment. If that also fails, the
+    /// batch may or may not be on disk, so the error is never [`NoRoom`](FileError::NoRoom).
     fn save_frame(&mut self, sequence: u64) -> Result<(), FileError> {
         self.start_segment(SegmentStart::Frame(sequence)).map_err(|error| {
             self.state = State::Failed;
@@ -262,7 +283,9 @@ impl<F: Files> Journal<F> {
             }
             return Err(error);
         }
-        // The file gets its segment name last, because a reused file with its old header could be mistaken for an old segment. After the rename, the new segment invalidates the previous segment's batches from `first` on, so any later error is fatal.
+        // The file gets its segment name last, because a reused file with its old header could be mistaken
+        // for an old segment. After the rename, the new segment invalidates the previous segment's batches
+        // from `first` on, so any later error is fatal.
         let before = mem::replace(&mut self.state, State::Failed);
         let file_name = name(segment);
         let named = self.files.rename(NEXT, &file_name);
@@ -290,7 +313,8 @@ impl<F: Files> Journal<F> {
             self.frame.write(&mut self.files, (NEXT, FRAMES_BEGIN as u64), header.first, header.salt)?;
         }
         self.files.sync(NEXT)?;
-        // Without this sync, a power cut could undo the rename that made this file the spare, yet keep the renames that follow.
+        // Without this sync, a power cut could undo the rename that made this file the spare, yet keep the
+        // renames that follow.
         self.files.sync_directory()
     }
 }

@@ -14,7 +14,8 @@ pub struct DamageReport {
     pub damaged: Vec<(u64, u64)>,
     /// Segments that are missing, or cannot be read at all.
     pub lost_segments: Vec<u64>,
-    /// The last batch, if it is incomplete. Usually the node lost power while writing it, and it was never acknowledged as durable. It may also have been durable and then corrupted immediately.
+    /// The last batch, if it is incomplete. Usually the node lost power while writing it, and it was never
+    /// acknowledged as durable. It may also have been durable and then corrupted immediately.
     pub torn: Option<u64>,
 }
 
@@ -86,7 +87,11 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
         newest,
         oldest: span.map(|span| span.oldest).or(present.first().copied()).unwrap_or(newest + 1),
         bytes: 0,
-        known_losses: headers.iter().rev().find_map(|(_, header)| header.known_losses.clone()).unwrap_or_default(),
+        known_losses: headers
+            .iter()
+            .rev()
+            .find_map(|(_, header)| header.known_losses.clone())
+            .unwrap_or_default(),
         report,
     };
     for (index, (segment, header)) in headers.iter().enumerate() {
@@ -98,7 +103,8 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
 }
 
 impl Replay {
-    /// Replays one segment and returns the number of bytes in use. `end` is the first sequence number of the next segment.
+    /// Replays one segment and returns the number of bytes in use. `end` is the first sequence number of the
+    /// next segment.
     fn read_segment(
         &mut self,
         bytes: &[u8],

@@ -1,6 +1,8 @@
 //! An in-memory directory that can lose power, on a disk that can fail, fill up and corrupt data.
 //!
-//! The directory logs all unsynced changes in order. [`Directory::after_power_cut`] returns the directory as the next start might find it: everything that was synced, plus the unsynced changes that a [`PowerCut`] lets survive.
+//! The directory logs all unsynced changes in order. [`Directory::after_power_cut`] returns the directory as
+//! the next start might find it: everything that was synced, plus the unsynced changes that a [`PowerCut`]
+//! lets survive.
 
 mod content;
 mod power_cut;
@@ -102,12 +104,14 @@ impl Directory {
         self.operations_left = Some(count);
     }
 
-    /// Makes one file sync fail, after `count` successful ones. As on Linux, the program still sees the data it wrote and later syncs succeed, but the data never reaches the disk.
+    /// Makes one file sync fail, after `count` successful ones. As on Linux, the program still sees the data
+    /// it wrote and later syncs succeed, but the data never reaches the disk.
     pub fn fail_sync_after(&mut self, count: u64) {
         self.syncs_until_failure = Some(count);
     }
 
-    /// While `ignore` is set, syncs report success but do nothing. The first real sync afterwards also persists everything that was skipped.
+    /// While `ignore` is set, syncs report success but do nothing. The first real sync afterwards also
+    /// persists everything that was skipped.
     pub fn set_ignores_syncs(&mut self, ignore: bool) {
         self.ignores_syncs = ignore;
     }
@@ -126,7 +130,8 @@ impl Directory {
         self.falsely_synced.len() + self.unsynced.len()
     }
 
-    /// Returns the directory as the next start finds it after a power cut. `cut` decides which of the unsynced changes survive.
+    /// Returns the directory as the next start finds it after a power cut. `cut` decides which of the
+    /// unsynced changes survive.
     pub fn after_power_cut(&self, cut: PowerCut) -> Self {
         let mut visible = self.synced.clone();
         let unsynced: Vec<Change> = self.falsely_synced.iter().chain(&self.unsynced).cloned().collect();

@@ -1,4 +1,5 @@
-//! quickcheck with a fixed seed, so that property tests are deterministic. Set `CARTWHEEL_LAW_SEED` to generate different cases.
+//! quickcheck with a fixed seed, so that property tests are deterministic. Set `CARTWHEEL_LAW_SEED` to
+//! generate different cases.
 
 use quickcheck::{Gen, QuickCheck};
 

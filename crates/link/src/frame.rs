@@ -15,16 +15,19 @@ const HEADER_BYTES: usize = 5;
 /// The bytes that a frame adds to its payload.
 pub const OVERHEAD_BYTES: usize = LENGTH_BYTES + HEADER_BYTES;
 
-/// The type of a payload. Any two kinds differ in at least two bits, because the checksum does not cover the kind.
+/// The type of a payload. Any two kinds differ in at least two bits, because the checksum does not cover the
+/// kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A complete message, or a step of a handshake or an inquiry. The only kind in versions 1 and 2.
     Whole = 1,
-    /// Part of a message: its lane as a `u8`, the number of bytes remaining after this chunk as a `u32`, and the chunk's data.
+    /// Part of a message: its lane as a `u8`, the number of bytes remaining after this chunk as a `u32`, and
+    /// the chunk's data.
     Chunk = 2,
     /// An empty frame that asks for an acknowledgement.
     Probe = 4,
-    /// The number of chunks and probes that have arrived on this connection, as a `u64`. Only the receiver sends this.
+    /// The number of chunks and probes that have arrived on this connection, as a `u64`. Only the receiver
+    /// sends this.
     Ack = 8,
 }
 

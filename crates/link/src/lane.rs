@@ -81,7 +81,8 @@ pub(crate) fn waiter_of(message: &Message) -> Option<Waiter> {
     }
 }
 
-/// A lane number. It has one bit for the priority, one for whether the messages have large sets or maps, and two for the size class.
+/// A lane number. It has one bit for the priority, one for whether the messages have large sets or maps, and
+/// two for the size class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lane(u8);
 
@@ -90,11 +91,13 @@ impl Lane {
     /// The only lane whose messages bypass chunking and the window.
     pub const SMALL: Self = Self(0);
     const BACKGROUND: u8 = 8;
-    /// Deltas of a set have to wait for its full value, so they get separate lanes and do not wait for plain values as well.
+    /// Deltas of a set have to wait for its full value, so they get separate lanes and do not wait for plain
+    /// values as well.
     const AMENDMENTS: u8 = 4;
     const CLASS: u8 = 3;
 
-    /// Returns the lane for a message of size `bytes`. Each class's size limit is 16 times that of the previous class.
+    /// Returns the lane for a message of size `bytes`. Each class's size limit is 16 times that of the
+    /// previous class.
     pub fn new(priority: Priority, is_amendment: bool, bytes: u64, small_bytes_max: u64) -> Self {
         let class =
             (0..Self::CLASS).find(|class| bytes <= small_bytes_max << (4 * class)).unwrap_or(Self::CLASS);

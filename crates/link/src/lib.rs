@@ -1,12 +1,20 @@
-//! The link from one node to another, as a sans-IO state machine. Both the production node and the simulator use it.
+//! The link from one node to another, as a sans-IO state machine. Both the production node and the simulator
+//! use it.
 //!
-//! A [`Sender`] queues messages, decides when to connect, and encodes the messages into an ordered byte stream. A [`Receiver`] decodes the bytes of one connection back into messages. The driver moves the bytes and supplies the current time.
+//! A [`Sender`] queues messages, decides when to connect, and encodes the messages into an ordered byte
+//! stream. A [`Receiver`] decodes the bytes of one connection back into messages. The driver moves the bytes
+//! and supplies the current time.
 //!
-//! - **Small messages go first.** Large and background messages are split into chunks and share the remaining bandwidth.
-//! - **Chunks queue here, not in the network.** The receiver acknowledges them, and the sender limits the number in flight to keep the round-trip time short.
-//! - **Slow is not dead.** A connection is closed only if nothing is acknowledged within a timeout that grows with the observed round-trip time. While large messages are in transit, the link tells both nodes' cores which requests are waiting for them.
+//! - **Small messages go first.** Large and background messages are split into chunks and share the remaining
+//!   bandwidth.
+//! - **Chunks queue here, not in the network.** The receiver acknowledges them, and the sender limits the
+//!   number in flight to keep the round-trip time short.
+//! - **Slow is not dead.** A connection is closed only if nothing is acknowledged within a timeout that grows
+//!   with the observed round-trip time. While large messages are in transit, the link tells both nodes' cores
+//!   which requests are waiting for them.
 //!
-//! Messages can be lost or reordered, which the core tolerates. See `docs/design/connections.md` for the rationale.
+//! Messages can be lost or reordered, which the core tolerates. See `docs/design/connections.md` for the
+//! rationale.
 
 pub mod frame;
 mod lane;
@@ -27,12 +35,14 @@ pub use self::sender::{
 
 /// The protocol versions that this release supports. The handshake negotiates one per connection.
 pub const VERSIONS: RangeInclusive<u32> = 1..=CHUNKS_VERSION;
-/// The first version in which a message with large sets or maps can be sent as a [delta](cartwheel_wire::AmendmentWriter).
+/// The first version in which a message with large sets or maps can be sent as a
+/// [delta](cartwheel_wire::AmendmentWriter).
 pub const AMENDMENTS_VERSION: u32 = 2;
 /// The first version with chunks, acknowledgements and reports.
 pub const CHUNKS_VERSION: u32 = 3;
 
-/// The interval between reports that large messages are in transit. Must be well below the core's `replica_timeout`.
+/// The interval between reports that large messages are in transit. Must be well below the core's
+/// `replica_timeout`.
 const REPORT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The limits of a link. Real nodes use the defaults.
@@ -74,7 +84,8 @@ pub enum LinkError {
     /// A valid frame with invalid content, or out of sequence.
     #[error("the peer violated the protocol: {0}")]
     Protocol(&'static str),
-    /// The two ends disagree about the delta bases. Reconnecting fixes that, because the sender then starts with full values.
+    /// The two ends disagree about the delta bases. Reconnecting fixes that, because the sender then starts
+    /// with full values.
     #[error(transparent)]
     NoBase(DecodeError),
 }

@@ -43,7 +43,8 @@ pub struct Received {
     pub message: Result<Message, DecodeError>,
     /// The regular encoding of the message, or `None` if it arrived as a delta.
     pub encoding: Option<Bytes>,
-    /// The priority at the sender, for [`Sender::on_background_request`](crate::Sender::on_background_request).
+    /// The priority at the sender, for
+    /// [`Sender::on_background_request`](crate::Sender::on_background_request).
     pub priority: Priority,
 }
 
@@ -92,7 +93,8 @@ impl Receiver {
         }
     }
 
-    /// Returns a report for the core if a frame is slow to arrive. Call this after each read, once all messages have been taken.
+    /// Returns a report for the core if a frame is slow to arrive. Call this after each read, once all
+    /// messages have been taken.
     ///
     /// A sender on an older protocol version cannot interrupt a large frame to signal that it is alive.
     pub fn report(&mut self, now: Instant) -> Option<Message> {

@@ -88,7 +88,8 @@ impl DropCause {
 
 /// The sending end of the link to one peer. It outlives its connections.
 ///
-/// After each call, the driver drains the [events](Self::poll_event), and checks [`connect_at`](Self::connect_at), [`can_transmit`](Self::can_transmit) and [`stalls_at`](Self::stalls_at).
+/// After each call, the driver drains the [events](Self::poll_event), and checks
+/// [`connect_at`](Self::connect_at), [`can_transmit`](Self::can_transmit) and [`stalls_at`](Self::stalls_at).
 #[derive(Debug)]
 pub struct Sender {
     queue: Queue,
@@ -165,7 +166,8 @@ impl Sender {
         self.queue.events.pop_front()
     }
 
-    /// Returns when the driver must connect, or `None` if it is connected, is connecting, or has nothing to send.
+    /// Returns when the driver must connect, or `None` if it is connected, is connecting, or has nothing to
+    /// send.
     pub fn connect_at(&self) -> Option<Instant> {
         match self.connection {
             Connection::Closed { retry_at } if self.queued() > 0 => Some(retry_at),
@@ -173,7 +175,8 @@ impl Sender {
         }
     }
 
-    /// Records the start of a connection attempt, which ends with [`on_connected`](Self::on_connected) or [`on_failed`](Self::on_failed).
+    /// Records the start of a connection attempt, which ends with [`on_connected`](Self::on_connected) or
+    /// [`on_failed`](Self::on_failed).
     pub fn on_connecting(&mut self) {
         self.connection = Connection::Opening;
     }
@@ -197,7 +200,8 @@ impl Sender {
         }
     }
 
-    /// Records that an attempt failed or that the connection closed. `random` provides jitter, so that nodes do not retry in lockstep.
+    /// Records that an attempt failed or that the connection closed. `random` provides jitter, so that nodes
+    /// do not retry in lockstep.
     pub fn on_failed(&mut self, now: Instant, random: u64) {
         if let Connection::Open { .. } = self.connection {
             self.queue.interrupt_transfers();
@@ -215,7 +219,8 @@ impl Sender {
         }
     }
 
-    /// Cancels the backoff. Call this when the peer connects to this node or responds again. Otherwise fallbacks would stand in for it until the backoff expires.
+    /// Cancels the backoff. Call this when the peer connects to this node or responds again. Otherwise
+    /// fallbacks would stand in for it until the backoff expires.
     pub fn on_peer_returned(&mut self) {
         match &mut self.connection {
             Connection::Closed { retry_at } => {
@@ -231,7 +236,8 @@ impl Sender {
         matches!(&self.connection, Connection::Open { stream, .. } if stream.can_transmit(&self.queue))
     }
 
-    /// Appends the next bytes to send to `out`, and calls `on_sent` for each message that they complete. The driver must write all of them before calling this again.
+    /// Appends the next bytes to send to `out`, and calls `on_sent` for each message that they complete. The
+    /// driver must write all of them before calling this again.
     pub fn transmit(&mut self, now: Instant, out: &mut BytesMut, mut on_sent: impl FnMut(MessageId)) {
         if let Connection::Open { stream, .. } = &mut self.connection {
             stream.transmit(now, &mut self.queue, out, &mut on_sent);
@@ -263,20 +269,23 @@ impl Sender {
         Ok(())
     }
 
-    /// Returns when the driver must next call [`is_stalled`](Self::is_stalled), regardless of what happens in the meantime.
+    /// Returns when the driver must next call [`is_stalled`](Self::is_stalled), regardless of what happens in
+    /// the meantime.
     pub fn next_stall_check(&self, now: Instant) -> Instant {
         let soonest_of_a_new_frame = now + SILENCE_MIN;
         self.stalls_at().map_or(soonest_of_a_new_frame, |stalls_at| stalls_at.min(soonest_of_a_new_frame))
     }
 
-    /// Returns when the connection will count as stalled unless an acknowledgement arrives, or `None` if none is outstanding.
+    /// Returns when the connection will count as stalled unless an acknowledgement arrives, or `None` if none
+    /// is outstanding.
     pub fn stalls_at(&self) -> Option<Instant> {
         let Connection::Open { stream, heard_at } = &self.connection else { return None };
         let since = stream.window.as_ref()?.oldest_unacknowledged()?.max(*heard_at);
         Some(since + self.silence_max(since))
     }
 
-    /// Returns whether the driver must close the connection because acknowledgements have stopped. After a partition, TCP can take minutes to retransmit.
+    /// Returns whether the driver must close the connection because acknowledgements have stopped. After a
+    /// partition, TCP can take minutes to retransmit.
     pub fn is_stalled(&mut self, now: Instant) -> bool {
         let Some(due_at) = self.stalls_at().filter(|due_at| *due_at <= now) else { return false };
         if now.since(due_at) >= PAUSE_MIN
@@ -290,7 +299,8 @@ impl Sender {
         true
     }
 
-    /// Returns whether the driver must close the connection when the core suspects the peer. On a version without acknowledgements, suspicion is the only sign of a stall, unless a large message is in transit.
+    /// Returns whether the driver must close the connection when the core suspects the peer. On a version
+    /// without acknowledgements, suspicion is the only sign of a stall, unless a large message is in transit.
     pub fn is_stalled_if_suspected(&self, now: Instant) -> bool {
         let Connection::Open { stream, .. } = &self.connection else { return false };
         stream.window.is_none() && stream.unreported_since.is_none_or(|start| now.since(start) >= SILENCE_MIN)

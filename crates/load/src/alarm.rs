@@ -1,4 +1,5 @@
-//! A timer that wakes a polling thread with microsecond precision. The `epoll` timeout is in milliseconds, which is longer than most requests take.
+//! A timer that wakes a polling thread with microsecond precision. The `epoll` timeout is in milliseconds,
+//! which is longer than most requests take.
 
 #[cfg(target_os = "linux")]
 mod timer {

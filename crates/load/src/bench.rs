@@ -65,7 +65,8 @@ impl Burst {
 }
 
 impl<'a> Bench<'a> {
-    /// Checks the nodes and loads the records. `run` is included in new keys and in a new bucket's name, to keep them distinct from those of other runs.
+    /// Checks the nodes and loads the records. `run` is included in new keys and in a new bucket's name, to
+    /// keep them distinct from those of other runs.
     pub fn prepare(
         target: &'a Target,
         plan: &'a Plan,
@@ -84,8 +85,7 @@ impl<'a> Bench<'a> {
         let pids =
             if plan.pids.is_empty() { servers::listening_at(&target.addresses) } else { plan.pids.clone() };
         let records = Records::new(plan.records, run, plan.workload.has(Kind::Update));
-        let mut bench =
-            Self { target, plan, codec, records, initial_records: 0, loaded: None, values, pids };
+        let mut bench = Self { target, plan, codec, records, initial_records: 0, loaded: None, values, pids };
         let count = match plan.load_time_max {
             None => plan.records,
             Some(duration) => {

@@ -32,7 +32,8 @@ const MEASURES: [(&str, Measure); 4] = [
 ];
 
 impl Comparison {
-    /// Returns the comparison and each cluster's totals. Both clusters must have the same, nonzero number of bursts.
+    /// Returns the comparison and each cluster's totals. Both clusters must have the same, nonzero number of
+    /// bursts.
     pub(crate) fn new(benches: &[Bench<'_>; 2], bursts: &[Vec<Burst>; 2]) -> (Self, [Burst; 2]) {
         let total = [0, 1].map(|cluster: usize| {
             let mut bursts = bursts[cluster].iter();
@@ -78,8 +79,9 @@ mod tests {
 
     #[test]
     fn a_ratio_is_the_median_of_its_rounds() {
-        let of =
-            |rounds: &[f64]| Ratio::new("p50", rounds.to_vec()).map(|ratio| (ratio.median, ratio.lowest, ratio.highest));
+        let of = |rounds: &[f64]| {
+            Ratio::new("p50", rounds.to_vec()).map(|ratio| (ratio.median, ratio.lowest, ratio.highest))
+        };
         assert_eq!(of(&[3.0, 1.0, 2.0]), Some((2.0, 1.0, 3.0)));
         assert_eq!(of(&[4.0, 1.0, 2.0, 3.0]), Some((2.5, 1.0, 4.0)));
         assert_eq!(of(&[1.0, f64::NAN]), None);

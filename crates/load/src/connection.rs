@@ -29,7 +29,8 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Starts connecting. The connection is established once [`finish_connect`](Self::finish_connect) returns `true`.
+    /// Starts connecting. The connection is established once [`finish_connect`](Self::finish_connect) returns
+    /// `true`.
     pub fn connect(
         address: SocketAddr,
         codec: &Codec,
@@ -48,7 +49,8 @@ impl Connection {
         })
     }
 
-    /// Returns whether the connection has been established since the last call. Call this when the socket is ready.
+    /// Returns whether the connection has been established since the last call. Call this when the socket is
+    /// ready.
     pub fn finish_connect(&mut self) -> io::Result<bool> {
         if let Some(error) = self.stream.take_error()? {
             return Err(error);
@@ -79,7 +81,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads all available bytes, using `buffer` as scratch space. Returns whether the node has closed the connection.
+    /// Reads all available bytes, using `buffer` as scratch space. Returns whether the node has closed the
+    /// connection.
     pub fn receive(&mut self, buffer: &mut [u8]) -> io::Result<bool> {
         loop {
             match self.stream.read(buffer) {

@@ -22,21 +22,16 @@ pub(crate) fn draw(tallies: &[(&str, &Tally)]) -> Figure {
     let mut rate = panel("operations per second", "seconds", (Scale::Linear, Scale::Linear), |tally| {
         over_time(tally, |slice| Some(per_second(tally, slice)))
     });
-    let failures = tallies
-        .iter()
-        .flat_map(|(_, tally)| over_time(tally, |slice| (slice.failed > 0).then(|| per_second(tally, slice))));
+    let failures = tallies.iter().flat_map(|(_, tally)| {
+        over_time(tally, |slice| (slice.failed > 0).then(|| per_second(tally, slice)))
+    });
     let failures: Vec<_> = failures.filter(|(_, rate)| !rate.is_nan()).collect();
     rate.series.extend((!failures.is_empty()).then(|| Series::new("some failed", 5, Style::Rings, failures)));
-    let p99 = panel(
-        "p99 latency in ms",
-        "seconds",
-        (Scale::Linear, Scale::Logarithmic),
-        |tally| {
-            over_time(tally, |slice| {
-                (!slice.latencies.is_empty()).then(|| slice.latencies.value_at_quantile(0.99) as f64 / 1e6)
-            })
-        },
-    );
+    let p99 = panel("p99 latency in ms", "seconds", (Scale::Linear, Scale::Logarithmic), |tally| {
+        over_time(tally, |slice| {
+            (!slice.latencies.is_empty()).then(|| slice.latencies.value_at_quantile(0.99) as f64 / 1e6)
+        })
+    });
     Figure { title: "cartwheel bench".into(), panels: vec![latency, rate, p99] }
 }
 

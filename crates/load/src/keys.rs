@@ -11,7 +11,8 @@ const EXPONENT: f64 = 0.99;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Popularity {
     Uniform,
-    /// A few records are very popular: the frequency of the kth most popular record is proportional to 1 / k^exponent.
+    /// A few records are very popular: the frequency of the kth most popular record is proportional to 1 /
+    /// k^exponent.
     Zipfian(f64),
     /// Like `Zipfian`, with the newest records the most popular.
     Latest(f64),

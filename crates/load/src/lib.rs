@@ -1,10 +1,12 @@
 //! A load generator for Cartwheel and Riak.
 //!
-//! [`run`] sends requests to a cluster and measures it. [`compare`] measures two clusters in turn. A [`Workload`] defines the mix
-//! of operations, [`Popularity`] and [`Sizes`] define the records, and a [`Loop`] decides when requests are sent. The manual for users is
-//! `docs/operate/benchmarks.md`.
+//! [`run`] sends requests to a cluster and measures it. [`compare`] measures two clusters in turn. A
+//! [`Workload`] defines the mix of operations, [`Popularity`] and [`Sizes`] define the records, and a
+//! [`Loop`] decides when requests are sent. The manual for users is `docs/operate/benchmarks.md`.
 //!
-//! Each thread has its own connections and event loop (`worker`), and takes due times from a shared `schedule::Schedule`. An `operation::RequestGenerator` creates the requests, a [`Session`] encodes them, and a `tally::Tally` counts the results. The calling thread measures the servers' CPU time.
+//! Each thread has its own connections and event loop (`worker`), and takes due times from a shared
+//! `schedule::Schedule`. An `operation::RequestGenerator` creates the requests, a [`Session`] encodes them,
+//! and a `tally::Tally` counts the results. The calling thread measures the servers' CPU time.
 
 mod alarm;
 mod bench;
@@ -53,14 +55,16 @@ pub fn run(target: &Target, plan: &Plan, watch: EventHandler<'_>) -> Result<(Rep
     Ok((Report::new(&bench, &burst), figure))
 }
 
-/// Measures two clusters in turn, with `rounds` bursts each, so that changes in machine speed affect both equally.
+/// Measures two clusters in turn, with `rounds` bursts each, so that changes in machine speed affect both
+/// equally.
 pub fn compare(
     targets: [&Target; 2],
     plan: &Plan,
     rounds: u32,
     watch: EventHandler<'_>,
 ) -> Result<(Comparison, Figure), Error> {
-    // Both targets can be the same cluster, so each gets its own bucket. Otherwise every record would have siblings.
+    // Both targets can be the same cluster, so each gets its own bucket. Otherwise every record would have
+    // siblings.
     let [a, b] = targets.map(|target| Bench::prepare(target, plan, run_id()?, watch));
     let benches = [a?, b?];
     let mut bursts = [Vec::new(), Vec::new()];

@@ -1,4 +1,5 @@
-//! Operations and their requests. An operation that reads a record before writing it needs more than one request.
+//! Operations and their requests. An operation that reads a record before writing it needs more than one
+//! request.
 
 use std::time::Duration;
 
@@ -67,7 +68,8 @@ impl<'a> RequestGenerator<'a> {
         (Operation { kind, record, due }, request)
     }
 
-    /// Returns the next request of the operation after the response to `request`, or `None` if the operation is complete.
+    /// Returns the next request of the operation after the response to `request`, or `None` if the operation
+    /// is complete.
     pub fn next_request(
         &mut self,
         operation: &Operation,

@@ -15,7 +15,8 @@ pub struct Plan {
     pub bucket: Option<String>,
     /// `None` selects the default bucket type.
     pub bucket_type: Option<String>,
-    /// The time limit for loading the records, after which the run continues with those written so far. `None` if they already exist.
+    /// The time limit for loading the records, after which the run continues with those written so far.
+    /// `None` if they already exist.
     pub load_time_max: Option<Duration>,
     pub clients: usize,
     /// The maximum number of unanswered requests on each connection, at least 1.

@@ -14,7 +14,8 @@ use crate::workload::Kind;
 /// The thread utilization above which the generator itself affects the results.
 const BUSY_MAX: f64 = 0.8;
 
-/// The results of a run. Latencies cover only successful operations, and in an open loop count from the time a request was due.
+/// The results of a run. Latencies cover only successful operations, and in an open loop count from the time
+/// a request was due.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     pub target: String,
@@ -162,9 +163,8 @@ impl fmt::Display for Report {
         let Self { clients, pipeline, records, keys, value_bytes, .. } = self;
         writeln!(f, "cluster       {}, bucket {}", self.target, self.bucket)?;
         writeln!(f, "workload      {}; {records} records, {keys}, of {value_bytes} bytes", self.workload)?;
-        let pace = self.rate.map_or("closed loop".to_owned(), |rate| {
-            format!("open loop at {rate} operations/s")
-        });
+        let pace =
+            self.rate.map_or("closed loop".to_owned(), |rate| format!("open loop at {rate} operations/s"));
         writeln!(f, "clients       {clients}, each with up to {pipeline} in flight; {pace}")?;
         if let Some(load) = &self.load {
             writeln!(f, "load          {} records in {:.1} s", load.records, load.seconds)?;
@@ -204,7 +204,10 @@ impl Report {
         let cpu = match self.server_cpu_us {
             Some(_) if self.operations == 0 => "unknown: no operation succeeded".to_owned(),
             Some(cpu) => {
-                let servers = self.servers.iter().map(|server| format!("{:.1} by process {}", server.cpu_us, server.pid));
+                let servers = self
+                    .servers
+                    .iter()
+                    .map(|server| format!("{:.1} by process {}", server.cpu_us, server.pid));
                 format!("{cpu:.1} us per operation: {}", servers.collect::<Vec<_>>().join(", "))
             }
             None => "unknown: the processes are not all on this machine, or one has exited".to_owned(),

@@ -1,7 +1,9 @@
 //! When requests are due.
 //!
-//! In an open loop, each request has a fixed due time regardless of earlier responses, and its latency counts from that time. This avoids coordinated omission: if a cluster stalls for a second, the results include the wait of every request due in that second.
-//! cluster does not answer for a second, the result includes the waiting time of all requests that were due in this second.
+//! In an open loop, each request has a fixed due time regardless of earlier responses, and its latency counts
+//! from that time. This avoids coordinated omission: if a cluster stalls for a second, the results include
+//! the wait of every request due in that second. cluster does not answer for a second, the result includes
+//! the waiting time of all requests that were due in this second.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,9 +14,11 @@ pub enum Loop {
     Open { rate: f64 },
 }
 
-/// Assigns a due time to each request of each client. All times are relative to the start of the run, and callers pass the current time.
+/// Assigns a due time to each request of each client. All times are relative to the start of the run, and
+/// callers pass the current time.
 ///
-/// In an open loop, due times are assigned round-robin. Clients never take over each other's requests, so if a node stalls, its clients' requests wait.
+/// In an open loop, due times are assigned round-robin. Clients never take over each other's requests, so if
+/// a node stalls, its clients' requests wait.
 #[derive(Debug)]
 pub struct Schedule {
     pace: Loop,
@@ -29,12 +33,14 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Measurement starts after `warmup`, and lasts for `duration` or until `operations_max` requests have been sent.
+    /// Measurement starts after `warmup`, and lasts for `duration` or until `operations_max` requests have
+    /// been sent.
     pub fn new(pace: Loop, clients: u64, warmup: Duration, duration: Duration, operations_max: u64) -> Self {
         Self { pace, clients, warmup, end: warmup + duration, operations_max, sent: AtomicU64::new(0) }
     }
 
-    /// Returns the due time of the zero-based request `number` of a client that is ready to send at `now`, or `None` if the client has no more requests.
+    /// Returns the due time of the zero-based request `number` of a client that is ready to send at `now`, or
+    /// `None` if the client has no more requests.
     pub fn due(&self, client: u64, number: u64, now: Duration) -> Option<Duration> {
         match self.pace {
             Loop::Closed => (now < self.end).then_some(now),
@@ -46,7 +52,8 @@ impl Schedule {
         }
     }
 
-    /// Records that a request is being sent. Returns the time from which its latency counts, or `None` if the request limit has been reached.
+    /// Records that a request is being sent. Returns the time from which its latency counts, or `None` if the
+    /// request limit has been reached.
     pub fn take(&self, due: Duration, now: Duration) -> Option<Duration> {
         match self.pace {
             Loop::Closed if now < self.warmup => Some(now),
@@ -69,7 +76,8 @@ impl Schedule {
         }
     }
 
-    /// Returns the number of requests in an open loop that were not sent, including those that are not due yet.
+    /// Returns the number of requests in an open loop that were not sent, including those that are not due
+    /// yet.
     pub fn unsent(&self) -> u64 {
         self.planned_requests().saturating_sub(self.sent.load(Ordering::Relaxed))
     }
@@ -92,7 +100,8 @@ mod tests {
         Schedule::new(Loop::Open { rate }, clients, warmup, duration, operations_max)
     }
 
-    /// Simulates a client and a server that takes 1 ms per request, except for one request that takes `pause`. Returns the start time and latency of each request.
+    /// Simulates a client and a server that takes 1 ms per request, except for one request that takes
+    /// `pause`. Returns the start time and latency of each request.
     fn simulate(schedule: &Schedule, client: u64, pause: Duration) -> Vec<(Duration, Duration)> {
         let mut now = Duration::ZERO;
         let mut served = Vec::new();
@@ -114,7 +123,8 @@ mod tests {
         let served = simulate(&open(500.0, 1, Duration::ZERO, 4 * SECOND, u64::MAX), 0, SECOND);
         assert_eq!(served.len(), 2_000);
         assert_eq!(served.iter().map(|(_, took)| *took).max(), Some(SECOND));
-        // After the one-second pause, the server drains one queued request per millisecond, while a new one arrives every two.
+        // After the one-second pause, the server drains one queued request per millisecond, while a new one
+        // arrives every two.
         assert!((990..=1_000).contains(&count_delayed(&served)), "{}", count_delayed(&served));
     }
 

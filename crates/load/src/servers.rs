@@ -32,7 +32,8 @@ impl CpuUsage {
     }
 }
 
-/// Returns the IDs of the processes listening on `addresses`. Finds only this user's processes on this machine.
+/// Returns the IDs of the processes listening on `addresses`. Finds only this user's processes on this
+/// machine.
 pub(crate) fn listening_at(addresses: &[SocketAddr]) -> Vec<i32> {
     let local: Vec<_> = addresses.iter().copied().filter(|address| is_local(address.ip())).collect();
     if local.is_empty() { Vec::new() } else { system::listening_at(&local) }

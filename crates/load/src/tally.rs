@@ -5,7 +5,8 @@ use hdrhistogram::Histogram;
 
 use crate::workload::Kind;
 
-/// The limit on distinct error messages, since some servers put numbers in them. The rest count as [`OTHER_ERRORS`].
+/// The limit on distinct error messages, since some servers put numbers in them. The rest count as
+/// [`OTHER_ERRORS`].
 const ERRORS_MAX: usize = 50;
 const OTHER_ERRORS: &str = "other errors";
 /// The error for open-loop requests that were due but never got a free connection.

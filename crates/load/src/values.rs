@@ -23,7 +23,8 @@ pub struct Sizes {
 impl FromStr for Sizes {
     type Err = String;
 
-    /// Parses a fixed size (`1024`), a uniform range (`100..=2000`), or a weighted list: with `100:9,100000:1`, nine out of ten values have 100 bytes.
+    /// Parses a fixed size (`1024`), a uniform range (`100..=2000`), or a weighted list: with
+    /// `100:9,100000:1`, nine out of ten values have 100 bytes.
     fn from_str(text: &str) -> Result<Self, String> {
         let bad = |part: &str| {
             format!(
@@ -93,7 +94,8 @@ mod tests {
         assert!(lengths("0").iter().all(|length| *length == 0));
         let spread = lengths("10..=20");
         assert!(
-            (10..=20).all(|size| (750..1_070).contains(&spread.iter().filter(|length| **length == size).count()))
+            (10..=20)
+                .all(|size| (750..1_070).contains(&spread.iter().filter(|length| **length == size).count()))
         );
         let mixed = lengths("100:9,5000:1").iter().filter(|length| **length == 5_000).count();
         assert!((900..1_100).contains(&mixed), "{mixed}");

@@ -1,4 +1,5 @@
-//! A load generator thread: an event loop that sends due requests on several connections and records the results.
+//! A load generator thread: an event loop that sends due requests on several connections and records the
+//! results.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -56,7 +57,8 @@ pub(crate) struct Worker<'a> {
     alarm: Alarm,
     nodes: &'a [SocketAddr],
     clients: Vec<Client>,
-    /// The due time and client of each planned request. A client has at most one entry per free pipeline slot.
+    /// The due time and client of each planned request. A client has at most one entry per free pipeline
+    /// slot.
     planned: BinaryHeap<Reverse<(Duration, usize)>>,
     tally: Tally,
     buffer: Box<[u8]>,
@@ -116,8 +118,9 @@ impl<'a> Worker<'a> {
                 .for_each(|client| self.fail_connection(client, "no answer before the end"));
             return true;
         }
-        let is_waiting =
-            |client: &Client| client.connection.as_ref().is_some_and(|connection| connection.waiting_since().is_some());
+        let is_waiting = |client: &Client| {
+            client.connection.as_ref().is_some_and(|connection| connection.waiting_since().is_some())
+        };
         schedule.is_over(now) && !self.clients.iter().any(is_waiting)
     }
 
@@ -156,7 +159,8 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Returns the client that must send a request now, the time from which the latency is measured, and the current time.
+    /// Returns the client that must send a request now, the time from which the latency is measured, and the
+    /// current time.
     fn take_due(&mut self) -> Option<(usize, Duration, Duration)> {
         let now = self.context.now();
         let Reverse((due, client)) = *self.planned.peek().filter(|Reverse((due, _))| *due <= now)?;

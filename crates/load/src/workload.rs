@@ -49,7 +49,8 @@ impl Workload {
     }
 }
 
-/// Returns the operations of a YCSB core workload: update heavy, read mostly, read only, read latest, short ranges, or read-modify-write.
+/// Returns the operations of a YCSB core workload: update heavy, read mostly, read only, read latest, short
+/// ranges, or read-modify-write.
 fn ycsb_mix(name: &str) -> Option<&'static str> {
     Some(match name {
         "a" => "read=50,update=50",
@@ -71,12 +72,13 @@ impl FromStr for Workload {
         let mut shares = [0.0; Kind::ALL.len()];
         for part in ycsb_mix(&name).unwrap_or(&name).split(',') {
             let (kind, share) = part.split_once('=').unwrap_or((part, "1"));
-            let kind = Kind::ALL.into_iter().find(|candidate| candidate.name() == kind.trim()).ok_or_else(|| {
-                let kinds = Kind::ALL.map(Kind::name).join(", ");
-                format!(
-                    "unknown workload {part:?}: use a to f, or a mix of {kinds} such as read=90,update=10"
-                )
-            })?;
+            let kind =
+                Kind::ALL.into_iter().find(|candidate| candidate.name() == kind.trim()).ok_or_else(|| {
+                    let kinds = Kind::ALL.map(Kind::name).join(", ");
+                    format!(
+                        "unknown workload {part:?}: use a to f, or a mix of {kinds} such as read=90,update=10"
+                    )
+                })?;
             let share: f64 = share.trim().parse().map_err(|_| format!("{share:?} is not a share"))?;
             if shares[kind as usize] != 0.0 {
                 return Err(format!("{} occurs twice", kind.name()));

@@ -1,4 +1,5 @@
-//! Code shared by the HTTP and protocol buffers servers: ports, connections, and the channel to the server task.
+//! Code shared by the HTTP and protocol buffers servers: ports, connections, and the channel to the server
+//! task.
 
 pub(crate) mod api;
 pub(crate) mod connection;

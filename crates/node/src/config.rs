@@ -1,4 +1,5 @@
-//! A node's TOML configuration file. Unknown keys are errors. Every error is a single line that gives the file, the key, the problem and the allowed values.
+//! A node's TOML configuration file. Unknown keys are errors. Every error is a single line that gives the
+//! file, the key, the problem and the allowed values.
 
 mod checks;
 pub(crate) mod endpoint;
@@ -38,7 +39,8 @@ use crate::health::Health;
 use crate::peers::contact::Addresses;
 use crate::planted_bugs::PlantedBug;
 
-/// Peers redial an unresponsive member at least every two seconds. A request that arrives during this wait still succeeds, because the default request timeout is longer.
+/// Peers redial an unresponsive member at least every two seconds. A request that arrives during this wait
+/// still succeeds, because the default request timeout is longer.
 const FOUNDING_WAIT: Duration = Duration::from_millis(4_500);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -216,7 +218,9 @@ impl Settings {
         Self::load_with(path, [])
     }
 
-    /// Reads a configuration file, and applies overrides from `environment`: `CARTWHEEL_SET_HTTP` overrides `http`, and `CARTWHEEL_SET_TLS__CA` overrides `ca` in the `tls` table. Errors state whether the problem is in the file or in the environment.
+    /// Reads a configuration file, and applies overrides from `environment`: `CARTWHEEL_SET_HTTP` overrides
+    /// `http`, and `CARTWHEEL_SET_TLS__CA` overrides `ca` in the `tls` table. Errors state whether the
+    /// problem is in the file or in the environment.
     pub fn load_with(
         path: &Path,
         environment: impl IntoIterator<Item = (String, String)>,
@@ -245,7 +249,8 @@ impl Settings {
         })
     }
 
-    /// Returns the configuration with defaults filled in for all omitted settings, except for `flight_bytes_max`, whose default depends on the disk size.
+    /// Returns the configuration with defaults filled in for all omitted settings, except for
+    /// `flight_bytes_max`, whose default depends on the disk size.
     pub fn with_defaults(&self) -> ConfigFile {
         let core = &self.core;
         let ms = |duration: Duration| Some(duration.as_millis() as u64);
@@ -326,7 +331,9 @@ impl ConfigFile {
         Ok(Addresses { peer, http, https })
     }
 
-    /// Returns twice the maximum value size, clamped. The lower bound corresponds to the default `body_bytes_max`. The upper bound exists because partitioned nodes may each accept this much, and all of it must later fit into one record.
+    /// Returns twice the maximum value size, clamped. The lower bound corresponds to the default
+    /// `body_bytes_max`. The upper bound exists because partitioned nodes may each accept this much, and all
+    /// of it must later fit into one record.
     fn siblings_bytes_default(&self) -> u64 {
         const MIN: u64 = 16 << 20;
         const MAX: u64 = 48 << 20;
@@ -403,7 +410,8 @@ fn parse(text: &str) -> Result<ConfigFile, ConfigError> {
     })
 }
 
-/// Creates a syntax error such as `line 3: http: invalid float`. The parser does not report the key, so it is extracted from the line.
+/// Creates a syntax error such as `line 3: http: invalid float`. The parser does not report the key, so it is
+/// extracted from the line.
 fn syntax_error(text: &str, line: usize, message: String) -> ConfigError {
     let (key, value) = text.lines().nth(line - 1).unwrap_or_default().split_once('=').unwrap_or_default();
     let key = key.trim();

@@ -1,4 +1,5 @@
-//! Entry points into the code that first parses unauthenticated input, for `fuzz/` and for the test that replays its corpus. None of them may panic on any input.
+//! Entry points into the code that first parses unauthenticated input, for `fuzz/` and for the test that
+//! replays its corpus. None of them may panic on any input.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -51,7 +52,8 @@ pub fn peer_frames(bytes: &[u8]) {
     }
 }
 
-/// Like [`peer_frames`], but computes the checksums, which would otherwise reject most fuzzer inputs. Each input frame consists of a kind byte, a length byte and the payload.
+/// Like [`peer_frames`], but computes the checksums, which would otherwise reject most fuzzer inputs. Each
+/// input frame consists of a kind byte, a length byte and the payload.
 pub fn link(mut bytes: &[u8]) {
     const KINDS: [Kind; 4] = [Kind::Whole, Kind::Chunk, Kind::Probe, Kind::Ack];
     let mut frames = BytesMut::new();
@@ -64,7 +66,8 @@ pub fn link(mut bytes: &[u8]) {
     peer_frames(&frames);
 }
 
-/// Decodes one unframed message, because the frame checksum would reject most fuzzer inputs. Any message that decodes must round-trip.
+/// Decodes one unframed message, because the frame checksum would reject most fuzzer inputs. Any message that
+/// decodes must round-trip.
 pub fn message(bytes: &[u8]) {
     if let Ok(message) =
         cartwheel_wire::AmendmentReader::default().decode_message(Bytes::copy_from_slice(bytes))
@@ -123,7 +126,8 @@ pub fn http(bytes: &[u8]) {
 
 /// Parses input to the protocol buffers port: frames, their messages, and the resulting operations.
 ///
-/// For every message that decodes, the node must be able to determine the required permission, and must have estimated the memory for its lists before decoding it.
+/// For every message that decodes, the node must be able to determine the required permission, and must have
+/// estimated the memory for its lists before decoding it.
 pub fn pb(bytes: &[u8]) {
     let mut buffer = BytesMut::from(bytes);
     let defaults = Defaults::new(3);

@@ -1,6 +1,9 @@
 //! The node's health checks.
 //!
-//! Once a second, [`monitor`] gathers [`Facts`], and [`verdict`] derives the outcome of each [`Check`] from them. [`Health`] stores the result and logs changes. The routes, metrics, alerts, status page and `cluster status` all show that result, and have no thresholds of their own. Reading it never blocks on the disk or the server task.
+//! Once a second, [`monitor`] gathers [`Facts`], and [`verdict`] derives the outcome of each [`Check`] from
+//! them. [`Health`] stores the result and logs changes. The routes, metrics, alerts, status page and
+//! `cluster status` all show that result, and have no thresholds of their own. Reading it never blocks on the
+//! disk or the server task.
 
 mod damping;
 mod disk_probe;
@@ -92,7 +95,8 @@ impl HealthReport {
 
     /// Returns whether a load balancer should send requests to the node.
     ///
-    /// A node with a bad disk or clock can still answer using the other replicas. Such a fault can also hit all nodes at once, and they must then keep serving what they can.
+    /// A node with a bad disk or clock can still answer using the other replicas. Such a fault can also hit
+    /// all nodes at once, and they must then keep serving what they can.
     pub(crate) fn takes_traffic(&self) -> bool {
         self.state(Check::NotServing) == CheckState::Passed
             && self.state(Check::NoQuorum) != CheckState::Failed

@@ -1,4 +1,5 @@
-//! The HTTP server. It serves Riak's API, which `cartwheel-riak` parses, and the admin API (`/cartwheel/...`, see `admin`).
+//! The HTTP server. It serves Riak's API, which `cartwheel-riak` parses, and the admin API (`/cartwheel/...`,
+//! see `admin`).
 
 mod admin;
 mod body;
@@ -118,14 +119,17 @@ pub(crate) async fn serve_connection(stream: Stream, client: ClientConnection) {
     discard_input(&mut stream, &client.permit, &mut stop, api.bodies.timeout).await;
 }
 
-/// Serves requests, and shuts down the write side of `stream` after the last response. Returns `None` if the connection was evicted before any request was accepted.
+/// Serves requests, and shuts down the write side of `stream` after the last response. Returns `None` if the
+/// connection was evicted before any request was accepted.
 async fn serve_requests(
     stream: &mut WriteTimeoutStream,
     client: &Arc<ClientConnection>,
 ) -> Option<hyper::Result<()>> {
     let service = service_fn(|request: Request<Incoming>| {
         let client = Arc::clone(client);
-        // A connection without an accepted request stays pending, and evictable, until its client has authenticated. Any other connection must be marked busy before hyper reads further and sees that the client has half-closed.
+        // A connection without an accepted request stays pending, and evictable, until its client has
+        // authenticated. Any other connection must be marked busy before hyper reads further and sees that
+        // the client has half-closed.
         if client.permit.state() != ConnectionState::Pending {
             client.permit.set_state(ConnectionState::Busy);
         }
@@ -161,7 +165,8 @@ async fn serve_requests(
 }
 
 impl ClientApi {
-    /// Returns the response and the connection's next state, which stays pending if the client is not admitted.
+    /// Returns the response and the connection's next state, which stays pending if the client is not
+    /// admitted.
     async fn handle_request(
         &self,
         request: Request<Incoming>,
@@ -170,7 +175,8 @@ impl ClientApi {
         let (head, body) = request.into_parts();
         let mut body = RequestBody::new(&head, body);
         let (mut response, state) = self.respond(&head, &mut body, client).await;
-        // A rejected request may leave its body unread. If it cannot be drained, tell the client not to reuse the connection.
+        // A rejected request may leave its body unread. If it cannot be drained, tell the client not to reuse
+        // the connection.
         if !self.bodies.discard(&mut body).await {
             response.close_connection();
         }

@@ -1,12 +1,15 @@
 //! The production node, which runs the sans-IO core on Tokio.
 //!
-//! A single task, the server task (`server`), owns the core's `Node`. It receives all inputs through channels, which are bounded unless the core limits their messages itself:
+//! A single task, the server task (`server`), owns the core's `Node`. It receives all inputs through
+//! channels, which are bounded unless the core limits their messages itself:
 //!
 //! - client requests, from the HTTP and protocol buffers connections (`http`, `pb`),
 //! - peer messages, from the incoming peer connections (`peers::listener`),
 //! - storage completions, from the store's threads.
 //!
-//! It routes the node's outputs to the store, the outgoing peer queues (`peers::outgoing`) and the waiting clients. The flight recorder also receives the node's inputs (`server::flight`), but never delays the server task.
+//! It routes the node's outputs to the store, the outgoing peer queues (`peers::outgoing`) and the waiting
+//! clients. The flight recorder also receives the node's inputs (`server::flight`), but never delays the
+//! server task.
 
 mod admin;
 mod clients;

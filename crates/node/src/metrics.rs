@@ -1,6 +1,7 @@
 //! Prometheus metrics (`/metrics`) and Riak-compatible statistics (`/stats`).
 //!
-//! Client requests are counted when they finish. All other metrics are derived from the node's [`Report`] at scrape time (see [`collector`]).
+//! Client requests are counted when they finish. All other metrics are derived from the node's [`Report`] at
+//! scrape time (see [`collector`]).
 
 mod collector;
 pub(crate) mod counters;
@@ -157,7 +158,8 @@ impl Metrics {
         metrics
     }
 
-    /// Starts measuring a request that writes `written` bytes. It is counted when it finishes, or when the returned value is dropped because the client disconnected.
+    /// Starts measuring a request that writes `written` bytes. It is counted when it finishes, or when the
+    /// returned value is dropped because the client disconnected.
     pub fn begin_request(&self, operation: Operation, written: Option<usize>) -> RunningRequest<'_> {
         RunningRequest { metrics: self, operation, written, began: Instant::now(), is_finished: false }
     }
@@ -196,7 +198,8 @@ impl Metrics {
         text
     }
 
-    /// Returns the number of successful gets and puts in the last minute, and their durations in microseconds.
+    /// Returns the number of successful gets and puts in the last minute, and their durations in
+    /// microseconds.
     pub fn latencies(&self) -> serde_json::Value {
         self.riak().latencies()
     }

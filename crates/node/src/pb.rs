@@ -1,6 +1,7 @@
 //! The protocol buffers server. It serves Riak's binary API, which `cartwheel-riak` parses.
 //!
-//! Each connection loops over reading a frame, running the request and writing the response. Pipelined requests queue up in the connection, so responses are sent in request order.
+//! Each connection loops over reading a frame, running the request and writing the response. Pipelined
+//! requests queue up in the connection, so responses are sent in request order.
 //!
 //! - `incoming` reads frames, and limits their size, time and memory.
 //! - `outgoing` writes to potentially slow clients.

@@ -1,4 +1,5 @@
-//! Connections to all other nodes: those in the configuration, those in the cluster state, and a limited number of unknown nodes that have connected to this one.
+//! Connections to all other nodes: those in the configuration, those in the cluster state, and a limited
+//! number of unknown nodes that have connected to this one.
 
 mod callers;
 pub(crate) mod clocks;
@@ -53,7 +54,8 @@ pub(crate) struct Peers {
     links: BTreeMap<NodeId, Link>,
     pub roster: Roster,
     credentials: Arc<Credentials>,
-    /// Carries the peers' clock readings to the core, and reports that a peer has rejected this node because another process is running under its name.
+    /// Carries the peers' clock readings to the core, and reports that a peer has rejected this node because
+    /// another process is running under its name.
     peer_inputs: mpsc::Sender<PeerInput>,
     queue_max: usize,
     configured: BTreeMap<NodeId, Endpoint>,
@@ -100,7 +102,8 @@ impl Peers {
         }
         match Addresses::parse(&contact.address) {
             Some(addresses) => self.link(&contact.name, addresses.peer),
-            // After a restore, the address is unknown until the member reports it. Members that have left never do.
+            // After a restore, the address is unknown until the member reports it. Members that have left
+            // never do.
             None if contact.address.is_empty() => {}
             None => tracing::warn!(
                 node = contact.name,
@@ -111,7 +114,8 @@ impl Peers {
         self.roster.add(node);
     }
 
-    /// Records that `caller` connected from `ip`, and the address that it advertised. Joining nodes, and nodes whose address has changed, are answered at that address.
+    /// Records that `caller` connected from `ip`, and the address that it advertised. Joining nodes, and
+    /// nodes whose address has changed, are answered at that address.
     pub fn on_caller(&mut self, caller: &Caller, ip: IpAddr) {
         if let Some(addresses) = Addresses::parse(&caller.address) {
             self.link(&caller.name, addresses.peer);
@@ -154,7 +158,8 @@ impl Peers {
         self.credentials.saved_cluster.replace(Arc::clone(cluster));
     }
 
-    /// Disconnects from a member that has left or been removed. If that node reconnects, it is told its status.
+    /// Disconnects from a member that has left or been removed. If that node reconnects, it is told its
+    /// status.
     pub fn on_status(&self, node: NodeId, status: MemberStatus) {
         if let Some(link) = self.links.get(&node).filter(|_| status.is_gone()) {
             link.peer.disconnect();

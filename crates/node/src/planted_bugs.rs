@@ -1,4 +1,5 @@
-//! Bugs that tests can switch on in the driver. Each one disables the line of code that normally prevents it, and the madsim suite must detect them all.
+//! Bugs that tests can switch on in the driver. Each one disables the line of code that normally prevents it,
+//! and the madsim suite must detect them all.
 //!
 //! As with the core's `Flaw`, the shipped node has no setting for them.
 
@@ -7,11 +8,13 @@ use std::str::FromStr;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PlantedBug {
-    /// The node does not flush a message unless it is part of a batch, so it only goes out with the next batch.
+    /// The node does not flush a message unless it is part of a batch, so it only goes out with the next
+    /// batch.
     LoneFrameUnflushed,
     /// The node never reconnects to a peer that has refused a connection.
     RefusedPeerForgotten,
-    /// When the node suspects a peer, it restarts call numbering from the oldest call in flight. A response can then reach another client whose call has the same number.
+    /// When the node suspects a peer, it restarts call numbering from the oldest call in flight. A response
+    /// can then reach another client whose call has the same number.
     CallsRenumbered,
     /// The node does not scan for stored hints at startup.
     HintScanSkipped,

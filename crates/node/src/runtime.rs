@@ -1,6 +1,10 @@
-//! The node's access to its machine: time, randomness, and the threads or tasks that run the store. This is the only module that knows whether the machine is simulated.
+//! The node's access to its machine: time, randomness, and the threads or tasks that run the store. This is
+//! the only module that knows whether the machine is simulated.
 //!
-//! With `--cfg madsim`, the `tokio` crate is madsim's. Tasks, timers and sockets are then simulated, and the simulation's seed determines the C library's clocks and randomness. That leaves this module to choose how the store's workers run: as threads (`runtime/real.rs`), or as tasks whose steps take simulated time (`runtime/simulated.rs`).
+//! With `--cfg madsim`, the `tokio` crate is madsim's. Tasks, timers and sockets are then simulated, and the
+//! simulation's seed determines the C library's clocks and randomness. That leaves this module to choose how
+//! the store's workers run: as threads (`runtime/real.rs`), or as tasks whose steps take simulated time
+//! (`runtime/simulated.rs`).
 
 #[cfg(not(madsim))]
 #[path = "runtime/real.rs"]
@@ -43,7 +47,8 @@ impl Clock {
     }
 }
 
-/// A timer whose deadline changes often. Arming a timer can take a system call, so it is only re-armed for an earlier deadline.
+/// A timer whose deadline changes often. Arming a timer can take a system call, so it is only re-armed for an
+/// earlier deadline.
 pub(crate) struct Alarm {
     clock: Clock,
     timer: Option<(Instant, Pin<Box<tokio::time::Sleep>>)>,
@@ -54,7 +59,8 @@ impl Alarm {
         Self { clock, timer: None }
     }
 
-    /// Waits until `at`, or until an earlier deadline left by a cancelled call. `None` means that the caller needs no wakeup.
+    /// Waits until `at`, or until an earlier deadline left by a cancelled call. `None` means that the caller
+    /// needs no wakeup.
     pub async fn ring_by(&mut self, at: Option<Instant>) {
         if let Some(at) = at
             && self.timer.as_ref().is_none_or(|(set, _)| at < *set)
@@ -80,7 +86,8 @@ pub(crate) fn unix_seconds() -> i64 {
     i64::try_from(since_epoch.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// Returns unpredictable random bytes. Panics if the machine has no source of randomness, because the node could then not create unique IDs for requests and stores.
+/// Returns unpredictable random bytes. Panics if the machine has no source of randomness, because the node
+/// could then not create unique IDs for requests and stores.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     if let Err(error) = getrandom::fill(&mut bytes) {

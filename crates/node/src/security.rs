@@ -1,6 +1,7 @@
 //! Client authentication and authorization, following Riak's model of users, groups, sources and grants.
 //!
-//! The security policy has two origins: a local file, which takes precedence, and the gossiped cluster state, which operators can change on any node.
+//! The security policy has two origins: a local file, which takes precedence, and the gossiped cluster state,
+//! which operators can change on any node.
 //!
 //! - `policy` makes the decisions, without I/O.
 //! - `file` reads the file, and `shared` reads the cluster state.

@@ -81,7 +81,8 @@ pub(crate) struct ClientCall {
 }
 
 impl ClientCall {
-    /// Creates the channel to the server task, with room for as many requests as the node may run concurrently. A smaller channel would reject part of a burst that the node could handle.
+    /// Creates the channel to the server task, with room for as many requests as the node may run
+    /// concurrently. A smaller channel would reject part of a burst that the node could handle.
     pub fn channel(requests_max: u32) -> (mpsc::Sender<Self>, mpsc::Receiver<Self>) {
         mpsc::channel(requests_max as usize)
     }
@@ -110,7 +111,8 @@ pub(crate) enum NodeRequest {
 pub(crate) struct Inputs {
     pub client_calls: mpsc::Receiver<ClientCall>,
     pub peer: mpsc::Receiver<PeerInput>,
-    /// Unbounded, because the store must never block on the server task while the server task is waiting for the store. The core's `storage_inflight_max` bounds the number of completions.
+    /// Unbounded, because the store must never block on the server task while the server task is waiting for
+    /// the store. The core's `storage_inflight_max` bounds the number of completions.
     pub completions: mpsc::UnboundedReceiver<Vec<StorageCompletion>>,
     pub requests: mpsc::Receiver<NodeRequest>,
     pub stop: StopSignal,
@@ -119,7 +121,8 @@ pub(crate) struct Inputs {
 pub(crate) struct Server {
     pub node: Node,
     pub clock: Clock,
-    /// When the current round of the main loop started. The core is given this time with every input in the round.
+    /// When the current round of the main loop started. The core is given this time with every input in the
+    /// round.
     pub now: Now,
     pub out: Outbox,
     pub store: StoreHandle,
@@ -136,7 +139,8 @@ pub(crate) struct Server {
     pub next_call: u64,
     /// The current round's storage requests, which are submitted together when it ends.
     pub storage_requests: Vec<StorageRequest>,
-    /// The results of reads that were served without a store thread. The core receives them after the input that caused them.
+    /// The results of reads that were served without a store thread. The core receives them after the input
+    /// that caused them.
     pub cached_reads: VecDeque<StorageCompletion>,
     pub stop_reason: Option<RunError>,
     pub has_logged_ready: bool,
@@ -153,11 +157,13 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Runs until the stop signal, then drains in-flight requests for at most [`DRAIN_MAX`]. Returns the store for the caller to close.
+    /// Runs until the stop signal, then drains in-flight requests for at most [`DRAIN_MAX`]. Returns the
+    /// store for the caller to close.
     pub async fn run(mut self, mut inputs: Inputs) -> Result<StoreHandle, RunError> {
         self.execute_outputs();
         self.check_members();
-        // The store's first completion reports how much data it holds. It must be the first input, because the core checks peer messages against it.
+        // The store's first completion reports how much data it holds. It must be the first input, because
+        // the core checks peer messages against it.
         for completion in inputs.completions.try_recv().unwrap_or_default() {
             self.input(Input::Storage(completion));
         }
@@ -195,7 +201,8 @@ impl Server {
                 }
             }
             if was_busy {
-                // Let the other tasks read what has arrived in the meantime. Larger rounds need fewer system calls per request.
+                // Let the other tasks read what has arrived in the meantime. Larger rounds need fewer system
+                // calls per request.
                 tokio::task::yield_now().await;
             }
             self.now = self.clock.now();
@@ -414,7 +421,8 @@ impl Server {
         list.homes().iter().enumerate().filter_map(item).collect()
     }
 
-    /// Returns a node's name for Riak clients, as `riak@HOST`, since they use the part after `@` as the host. A name that already contains `@` is returned unchanged.
+    /// Returns a node's name for Riak clients, as `riak@HOST`, since they use the part after `@` as the host.
+    /// A name that already contains `@` is returned unchanged.
     fn riak_name(&self, node: NodeId) -> String {
         let name = self.peers.name(node);
         let status = self.node.status();
@@ -498,7 +506,8 @@ impl Server {
             flight: self.flight.report(),
             peers: self.peers.iter().map(PeerReport::of).collect(),
             slow_requests: self.slow.report(),
-            // The HTTP API fills in these fields, because only its tasks have the information or may block on the disk.
+            // The HTTP API fills in these fields, because only its tasks have the information or may block on
+            // the disk.
             health: None,
             disk: None,
             memory: None,
@@ -516,7 +525,8 @@ fn take_queued<T>(batch: &mut Vec<T>, mut next: impl FnMut() -> Option<T>) {
     }
 }
 
-/// Returns whether the channel can still deliver inputs. The main loop must not poll a closed, empty channel, which is always ready and would make it spin.
+/// Returns whether the channel can still deliver inputs. The main loop must not poll a closed, empty channel,
+/// which is always ready and would make it spin.
 fn is_open<T>(channel: &mpsc::Receiver<T>) -> bool {
     !(channel.is_closed() && channel.is_empty())
 }

@@ -1,6 +1,7 @@
 //! TLS for peer and client connections. This is the only module that reads certificates.
 //!
-//! The rest of the node sees a [`Stream`], which may or may not be encrypted, and a [`Proof`] of the other side's identity.
+//! The rest of the node sees a [`Stream`], which may or may not be encrypted, and a [`Proof`] of the other
+//! side's identity.
 
 mod caller;
 mod configs;

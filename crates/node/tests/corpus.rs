@@ -1,4 +1,5 @@
-//! Runs the fuzz targets on their corpus (`fuzz/corpus`). Each file is run unchanged, truncated at every byte, and with every bit flipped.
+//! Runs the fuzz targets on their corpus (`fuzz/corpus`). Each file is run unchanged, truncated at every
+//! byte, and with every bit flipped.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,7 @@
 //! Figure 8 of the Dynamo paper: how evenly three partitioning strategies spread the load.
 //!
-//! The efficiency of a ring is the mean node load divided by the highest. A node's load is the share of the key space for which it is one of the N homes.
+//! The efficiency of a ring is the mean node load divided by the highest. A node's load is the share of the
+//! key space for which it is one of the N homes.
 
 use std::collections::BTreeMap;
 
@@ -97,7 +98,8 @@ fn mean_efficiency(parameters: Parameters, strategy: usize, tokens: u32, draws: 
     let work = (nodes * tokens + if strategy == 2 { partitions } else { 0 }) * u32::from(n);
     let rings = (30_000_000 / work).clamp(30, 20_000);
     let efficiency = |_| {
-        // With random tokens, the order of owners is a random permutation, independent of the token positions.
+        // With random tokens, the order of owners is a random permutation, independent of the token
+        // positions.
         let mut owners: Vec<usize> =
             (0..(nodes * tokens) as usize).map(|token| token % nodes as usize).collect();
         (1..owners.len()).rev().for_each(|last| owners.swap(last, draws.index(last + 1)));
@@ -142,7 +144,8 @@ fn loads(owners: &[usize], shares: &[f64], nodes: usize, n: usize) -> Vec<f64> {
     loads
 }
 
-/// Measures Cartwheel's own ring. Its partition count must be a power of two, so this uses the one nearest to S times T.
+/// Measures Cartwheel's own ring. Its partition count must be a power of two, so this uses the one nearest to
+/// S times T.
 fn claim(Parameters { nodes, n, .. }: Parameters, tokens: u32) -> Row {
     let partitions =
         (nodes * tokens * 2 / 3 + 1).next_power_of_two().clamp(Ring::PARTITIONS_MIN, Ring::PARTITIONS_MAX);

@@ -1,4 +1,5 @@
-//! The four runs of "Call me maybe: Riak" (Kingsbury, 2013). Five clients add 2,000 numbers to a set under one key, each by read-modify-write.
+//! The four runs of "Call me maybe: Riak" (Kingsbury, 2013). Five clients add 2,000 numbers to a set under
+//! one key, each by read-modify-write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -84,8 +85,8 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
     let mut losses = Vec::new();
     let mut others = Vec::new();
     for (number, (run, counts)) in (1..).zip(RUNS.iter().zip(counts.chunks(SEEDS))) {
-        let [acked, lost, found] =
-            [0, 1, 2].map(|column| counts.iter().map(|count| count[column] as f64).sum::<f64>() / SEEDS as f64);
+        let [acked, lost, found] = [0, 1, 2]
+            .map(|column| counts.iter().map(|count| count[column] as f64).sum::<f64>() / SEEDS as f64);
         let published = (clients == PUBLISHED_CLIENTS).then(|| run.published.map(f64::from));
         let row = |what: &str, ours, decimals| {
             Row::new(
@@ -113,7 +114,9 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
         }
         losses.push(loss);
         others.push(row("acknowledged", acked, 0).published(published.map(|counts| counts[0])));
-        others.push(row("survived without acknowledgement", found, 1).published(published.map(|counts| counts[2])));
+        others.push(
+            row("survived without acknowledgement", found, 1).published(published.map(|counts| counts[2])),
+        );
     }
     Ok(Comparison {
         name: "jepsen-riak",
@@ -133,7 +136,8 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
     })
 }
 
-/// Returns the expected loss rate when `clients` race. A write takes effect half an add after its read, so the final value descends from one in `clients / 2 + 1` writes.
+/// Returns the expected loss rate when `clients` race. A write takes effect half an add after its read, so
+/// the final value descends from one in `clients / 2 + 1` writes.
 fn lost_in_race(clients: u32) -> f64 {
     if clients < 2 { 0.0 } else { 1.0 - 1.0 / (f64::from(clients) / 2.0 + 1.0) }
 }
@@ -171,7 +175,8 @@ impl Run {
     }
 }
 
-/// Counts acknowledged adds, acknowledged but lost adds, and unacknowledged survivors. An add survives if the last read returns it or a write that descends from it.
+/// Counts acknowledged adds, acknowledged but lost adds, and unacknowledged survivors. An add survives if the
+/// last read returns it or a write that descends from it.
 fn count(scenario: &Scenario, seed: u64) -> [usize; 3] {
     let mut last_reads = BTreeMap::new();
     let mut parents = BTreeMap::new();

@@ -1,6 +1,7 @@
 //! Reproductions of published results about Dynamo-like stores.
 //!
-//! Wherever possible, a number is measured on the protocol core and checked against a closed form or a Monte Carlo model. `docs/lab/papers.md` lists the sources and their errata.
+//! Wherever possible, a number is measured on the protocol core and checked against a closed form or a Monte
+//! Carlo model. `docs/lab/papers.md` lists the sources and their errata.
 
 mod comparison;
 pub mod fig8;

@@ -1,4 +1,5 @@
-//! "Probabilistically Bounded Staleness" (Bailis et al., VLDB 2012): request latencies, and how soon after its acknowledgement a write becomes visible when R + W <= N.
+//! "Probabilistically Bounded Staleness" (Bailis et al., VLDB 2012): request latencies, and how soon after
+//! its acknowledgement a write becomes visible when R + W <= N.
 
 mod cluster;
 mod published;
@@ -61,7 +62,8 @@ impl Latencies {
         }
     }
 
-    /// Returns the step between the times that the authors tried, or for exponential latencies a hundredth of the mean write latency.
+    /// Returns the step between the times that the authors tried, or for exponential latencies a hundredth of
+    /// the mean write latency.
     fn grid_ms(self) -> f64 {
         match self {
             Self::Published(PublishedLatencies::LnkdSsd) => 0.01,
@@ -139,7 +141,8 @@ impl Experiment {
     }
 }
 
-/// Evaluates one model, including the probability of a consistent read at each of `times_ms` after the acknowledgement.
+/// Evaluates one model, including the probability of a consistent read at each of `times_ms` after the
+/// acknowledgement.
 pub fn compare(model: Model, times_ms: &[f64], trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
     model.check(trials)?;
     if let Some(ms) = times_ms.iter().find(|ms| !(0.0..=1e9).contains(*ms)) {

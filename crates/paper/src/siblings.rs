@@ -1,4 +1,5 @@
-//! The two Riak runs from the README of "Dotted Version Vectors": 101 writes leave 101 siblings if they share one version vector, and two if each has a dot.
+//! The two Riak runs from the README of "Dotted Version Vectors": 101 writes leave 101 siblings if they share
+//! one version vector, and two if each has a dot.
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_plot::{Figure, Panel, Series, Style};
@@ -13,7 +14,8 @@ const PUBLISHED_WRITES: u32 = 101;
 const WRITES_MAX: u32 = 1_000;
 const STEP_MS: u64 = 100;
 
-/// Each run's name, and how the second client writes in it. The first client always writes with the context of its last read, and then reads.
+/// Each run's name, and how the second client writes in it. The first client always writes with the context
+/// of its last read, and then reads.
 const RUNS: [(&str, VisitAction); 2] =
     [("one client never reads", VisitAction::AddBlindly), ("both clients read", VisitAction::Update)];
 
@@ -30,7 +32,8 @@ pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> 
         let (clocks, published, formula) = if !has_dots {
             ("version vectors", PUBLISHED_WRITES, writes)
         } else if second == VisitAction::AddBlindly && writes.is_multiple_of(2) && writes > 2 {
-            // A write without a context replaces nothing, so a third sibling stays until the first client writes again.
+            // A write without a context replaces nothing, so a third sibling stays until the first client
+            // writes again.
             ("dots", 2, 3)
         } else {
             ("dots", 2, writes.min(2))

@@ -23,7 +23,8 @@ impl Axis {
             Scale::Logarithmic => Self::logarithmic(&Vec::from_iter(values.filter(|value| *value > 0.0))),
             Scale::Nines => Self::nines(values.fold(1.0, f64::max)),
             Scale::Names(names) => {
-                let ticks = names.iter().zip(0..).map(|(name, index)| (f64::from(index), name.clone())).collect();
+                let ticks =
+                    names.iter().zip(0..).map(|(name, index)| (f64::from(index), name.clone())).collect();
                 Self { scale: identity, from: -0.5, to: names.len() as f64 - 0.5, ticks }
             }
         }
@@ -49,8 +50,10 @@ impl Axis {
         let from = if min > 0.9 * max && min < max { min - (max - min) * 0.05 } else { 0.0 };
         let to = max + (max - from) * 0.05;
         let decade = 10_f64.powf((max - from).log10().floor());
-        let step =
-            [0.2, 0.5, 1.0, 2.0].into_iter().map(|factor| factor * decade).find(|step| (max - from) / step <= 6.0);
+        let step = [0.2, 0.5, 1.0, 2.0]
+            .into_iter()
+            .map(|factor| factor * decade)
+            .find(|step| (max - from) / step <= 6.0);
         let step = step.unwrap_or(max);
         let ticks = (0..=7).map(|number| ((from / step).ceil() + f64::from(number)) * step);
         Self { scale: identity, from, to, ticks: ticks.filter(|tick| *tick <= to).map(labelled).collect() }

@@ -111,7 +111,9 @@ impl Figure {
 
 impl Panel {
     fn axes(&self) -> (Axis, Axis) {
-        let points = || self.series.iter().filter(|series| series.style != Style::Band).flat_map(|series| &series.points);
+        let points = || {
+            self.series.iter().filter(|series| series.style != Style::Band).flat_map(|series| &series.points)
+        };
         let mut x = Axis::new(&self.x, points().map(|point| point.x));
         if matches!(self.x, Scale::Linear | Scale::Logarithmic) {
             x = x.with_ticks_at(points().map(|point| point.x).collect());
@@ -177,7 +179,9 @@ impl Panel {
                     }
                     Style::Dashed => chart.draw_series(DashedLineSeries::new(line, 6, 4, pen))?,
                     Style::Rings => chart.draw_series(line.map(|centre| Circle::new(centre, 6, pen)))?,
-                    Style::Dots => chart.draw_series(line.map(|centre| Circle::new(centre, 5, pen.filled())))?,
+                    Style::Dots => {
+                        chart.draw_series(line.map(|centre| Circle::new(centre, 5, pen.filled())))?
+                    }
                     Style::Band => continue,
                 };
                 let bar = |&Point { x, y, margin }: &Point| {

@@ -1,4 +1,5 @@
-//! SVG figures, drawn with `plotters`. They are legible at half-page width, on both light and dark backgrounds.
+//! SVG figures, drawn with `plotters`. They are legible at half-page width, on both light and dark
+//! backgrounds.
 
 mod axis;
 mod drawing;
@@ -87,8 +88,10 @@ mod tests {
     fn any_values_give_a_valid_figure_and_names_stay_text() {
         let values: [&[f64]; 6] =
             [&[], &[0.0], &[f64::NAN], &[1e300, 1e-300], &[5.0, 5.0], &[-1.0, f64::INFINITY]];
-        for (values, scale) in values.iter().flat_map(|set| [(set, Scale::Linear), (set, Scale::Logarithmic)]) {
-            let series = vec![Series::new("<b>\u{1}&", 9, Style::Line, values.iter().map(|value| (*value, *value)))];
+        for (values, scale) in values.iter().flat_map(|set| [(set, Scale::Linear), (set, Scale::Logarithmic)])
+        {
+            let series =
+                vec![Series::new("<b>\u{1}&", 9, Style::Line, values.iter().map(|value| (*value, *value)))];
             let panels = vec![Panel { x: scale.clone(), y: scale, series, ..Panel::default() }];
             let svg = Figure { title: "</title><script>".into(), panels }.to_string();
             assert!(

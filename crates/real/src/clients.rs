@@ -38,7 +38,8 @@ pub struct ClientTasks {
 #[derive(Debug)]
 pub struct State {
     pub clients: Clients,
-    /// The tags of the versions that each write has created. A write with several tags was applied more than once.
+    /// The tags of the versions that each write has created. A write with several tags was applied more than
+    /// once.
     pub tags: BTreeMap<WriteId, BTreeSet<String>>,
     pub unexpected: Vec<String>,
     /// The node (counted from 1) and send time of each successful request.
@@ -59,7 +60,8 @@ impl State {
         }
     }
 
-    /// Returns whether a write was applied more than once because its client retried it. The second version may then appear after the first was replaced.
+    /// Returns whether a write was applied more than once because its client retried it. The second version
+    /// may then appear after the first was replaced.
     pub fn was_retried_and_applied_twice(&self, write: WriteId) -> bool {
         self.clients.truth().is_write_repeated(write)
             && self.tags.get(&write).is_some_and(|tags| tags.len() > 1)
@@ -129,7 +131,8 @@ impl ClientTasks {
         }
     }
 
-    /// Runs one client. A visit counts from its due time, so open-loop rows have the same times as in the simulator.
+    /// Runs one client. A visit counts from its due time, so open-loop rows have the same times as in the
+    /// simulator.
     async fn run_client(self, client: usize, mut next: NextStep) {
         let mut now_ns = 0_u64;
         loop {

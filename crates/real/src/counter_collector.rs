@@ -16,7 +16,8 @@ const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
 type BootId = (String, String, u64);
 
-/// The counters by boot and name. These are lower bounds, because events between the last poll and a kill are missed.
+/// The counters by boot and name. These are lower bounds, because events between the last poll and a kill are
+/// missed.
 #[derive(Clone, Debug, Default)]
 pub struct CounterCollector(Arc<Mutex<BTreeMap<BootId, BTreeMap<String, u64>>>>);
 

@@ -1,6 +1,9 @@
 //! Packet delay and loss, injected by routing a link's packets through this process.
 //!
-//! The sender gets a fake MAC address for the receiver, which belongs to a TAP device on the nodes' bridge. This process reads packets from the device, delays or drops them, and forwards them to the real receiver. That works on any kernel with TAP devices, and allows different faults in each direction. `tc netem` would need a module and filters that many kernels lack.
+//! The sender gets a fake MAC address for the receiver, which belongs to a TAP device on the nodes' bridge.
+//! This process reads packets from the device, delays or drops them, and forwards them to the real receiver.
+//! That works on any kernel with TAP devices, and allows different faults in each direction. `tc netem` would
+//! need a module and filters that many kernels lack.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -99,7 +102,8 @@ impl Detour {
     }
 }
 
-/// Addresses a frame to its real receiver. The source address becomes [`DETOUR_HARDWARE`], so that the bridge does not learn the sender's address on this device.
+/// Addresses a frame to its real receiver. The source address becomes [`DETOUR_HARDWARE`], so that the bridge
+/// does not learn the sender's address on this device.
 fn readdress(frame: &[u8], to: u32) -> Vec<u8> {
     [&hardware(to), &DETOUR_HARDWARE, &frame[12..]].concat()
 }

@@ -34,7 +34,8 @@ enum Action {
     RunOperator,
 }
 
-/// Returns the scenario's explicit faults and those of its nemesis. The nemesis's choices depend on which nodes are up, so finding them takes a simulated run.
+/// Returns the scenario's explicit faults and those of its nemesis. The nemesis's choices depend on which
+/// nodes are up, so finding them takes a simulated run.
 pub fn faults(scenario: &Scenario, seed: u64) -> Vec<Fault> {
     match scenario.nemesis {
         Some(_) => scenario.run_and_spell_out(seed).1.fault,
@@ -50,7 +51,8 @@ pub struct Director<'a> {
     /// Pending actions, keyed by nanoseconds since the start and a sequence number.
     schedule: BTreeMap<(u64, u64), Action>,
     actions_scheduled: u64,
-    /// The due time of the current action. Later actions are scheduled relative to it, so that delays do not accumulate.
+    /// The due time of the current action. Later actions are scheduled relative to it, so that delays do not
+    /// accumulate.
     now_ns: u64,
     pub fault_log: FaultLog,
     pub outages: OutageLog,
@@ -294,7 +296,8 @@ impl<'a> Director<'a> {
         self.schedule_start(node, lasts, was_up)
     }
 
-    /// Schedules a restart. A node that was already down restarts when the later of the two faults ends, as in the simulator.
+    /// Schedules a restart. A node that was already down restarts when the later of the two faults ends, as
+    /// in the simulator.
     fn schedule_start(&mut self, number: u32, lasts: Span, was_up: bool) -> InjectionResult {
         let is_in_use = self.test_cluster.is_in_use[index(number)];
         let end_ns = self.now_ns + lasts.ns();
@@ -373,7 +376,8 @@ impl<'a> Director<'a> {
         Ok(InjectionResult::Injected)
     }
 
-    /// Returns the directed links between distinct nodes that match `filter`. The filter gets the scenario's 1-based node numbers, but the result is 0-based.
+    /// Returns the directed links between distinct nodes that match `filter`. The filter gets the scenario's
+    /// 1-based node numbers, but the result is 0-based.
     fn links(&self, filter: impl Fn(u32, u32) -> bool) -> Vec<Link> {
         let nodes = self.test_cluster.nodes.len() as u32;
         let all = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));

@@ -16,7 +16,8 @@ use crate::report::Report;
 use crate::test_cluster::TestCluster;
 use crate::{PlayError, http, outages};
 
-/// The minimum timeout for the cluster to settle, whatever the scenario says. Settling can be slow on a busy machine.
+/// The minimum timeout for the cluster to settle, whatever the scenario says. Settling can be slow on a busy
+/// machine.
 const SETTLE_MIN: Duration = Duration::from_secs(120);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The cluster has settled after this many consecutive checks without a change.
@@ -94,7 +95,8 @@ fn check_copies(history: &History, copies: Option<&Copies>, explanations: &Expla
 
 type Repairs = BTreeMap<String, u64>;
 
-/// Returns each node's count of repaired keys if the nodes report no remaining work and all homes store the same data. Otherwise the error describes the remaining work.
+/// Returns each node's count of repaired keys if the nodes report no remaining work and all homes store the
+/// same data. Otherwise the error describes the remaining work.
 async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Result<Repairs, String> {
     if let Some(change) = operator.pending.first() {
         return Err(format!("{change:?} is still pending: {}", operator.last_error));
@@ -149,9 +151,7 @@ fn check_homes(
         let homes =
             homes.ok_or_else(|| format!("{} does not report the homes of partitions", cluster.node))?;
         if let Some((node, _)) = roots_by_partition.iter().find(|(node, _)| !homes.contains(node)) {
-            return Err(format!(
-                "{node} holds data of partition {partition}, whose homes are {homes:?}"
-            ));
+            return Err(format!("{node} holds data of partition {partition}, whose homes are {homes:?}"));
         }
         let roots: Vec<_> = homes.iter().map(|home| roots_by_partition.get(home)).collect();
         if roots.contains(&Some(&None)) {

@@ -53,7 +53,8 @@ impl Outcome {
     }
 }
 
-/// Sends one request. After a timeout or a broken connection, the outcome says whether the request may have arrived.
+/// Sends one request. After a timeout or a broken connection, the outcome says whether the request may have
+/// arrived.
 pub async fn send(node: SocketAddr, ask: &OutgoingRequest, time_limit: Duration) -> Outcome {
     let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(node)).await else {
         return Outcome::without_result(false);
@@ -68,7 +69,9 @@ pub async fn send(node: SocketAddr, ask: &OutgoingRequest, time_limit: Duration)
     match timeout(time_limit, exchange).await {
         Ok(Ok(response)) => parse_response(ask, &response),
         Ok(Err(_)) => Outcome::without_result(true),
-        Err(_) => Outcome { error: Some(format!("no response within {time_limit:?}")), ..Outcome::timed_out() },
+        Err(_) => {
+            Outcome { error: Some(format!("no response within {time_limit:?}")), ..Outcome::timed_out() }
+        }
     }
 }
 
@@ -112,7 +115,8 @@ fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Byte
             query.extend(quorum("w", Some(options.w)));
             query.extend(quorum("pw", options.pw));
             query.push(format!("sloppy_quorum={}", options.sloppy));
-            // Always send a context, even an empty one. Without it, a delete would first read the key on the node.
+            // Always send a context, even an empty one. Without it, a delete would first read the key on the
+            // node.
             let context = Some(BASE64_STANDARD.encode(cartwheel_wire::encode_context(context)));
             match value {
                 Value::Data(bytes) => {
@@ -168,7 +172,8 @@ fn parse_response(ask: &OutgoingRequest, response: &Response<Bytes>) -> Outcome 
     }
 }
 
-/// Converts a response that contains versions. HTTP responses do not include dots, so they are synthesized: from the tag for a value, and from the position in the response for a tombstone.
+/// Converts a response that contains versions. HTTP responses do not include dots, so they are synthesized:
+/// from the tag for a value, and from the position in the response for a tombstone.
 fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, String)>), String> {
     let mut siblings = Vec::new();
     let mut tags = Vec::new();

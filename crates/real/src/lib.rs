@@ -1,12 +1,19 @@
 //! Runs a scenario's cluster, clients and faults on real nodes instead of the simulator.
 //!
-//! - Each node is a process of the shipped binary, with its own configuration file and disk (`node`), and the scenario's settings and ring (`settings`). Anything that real nodes cannot do is rejected or reported (`support`).
-//! - As root on Linux, each node also gets its own network namespace. Each direction of each link can then be cut, slowed down, or made lossy (`network`, `link_faults`, `detour`).
-//! - The clients are the simulator's, and record the same history. They send their requests over HTTP (`clients`, `http`).
-//! - The faults are those of the simulated run with the same seed (`director`). Faults that are impossible on a real machine are skipped and counted.
-//! - At the end, all faults are healed and the run waits for the nodes to settle. All homes of a partition must then store the same data, and the simulator's checkers verify the guarantees (`finish`, `outages`).
+//! - Each node is a process of the shipped binary, with its own configuration file and disk (`node`), and the
+//!   scenario's settings and ring (`settings`). Anything that real nodes cannot do is rejected or reported
+//!   (`support`).
+//! - As root on Linux, each node also gets its own network namespace. Each direction of each link can then be
+//!   cut, slowed down, or made lossy (`network`, `link_faults`, `detour`).
+//! - The clients are the simulator's, and record the same history. They send their requests over HTTP
+//!   (`clients`, `http`).
+//! - The faults are those of the simulated run with the same seed (`director`). Faults that are impossible on
+//!   a real machine are skipped and counted.
+//! - At the end, all faults are healed and the run waits for the nodes to settle. All homes of a partition
+//!   must then store the same data, and the simulator's checkers verify the guarantees (`finish`, `outages`).
 //!
-//! Runs are not deterministic, because the operating system schedules the processes, but the same seed always gives the same clients and faults.
+//! Runs are not deterministic, because the operating system schedules the processes, but the same seed always
+//! gives the same clients and faults.
 
 mod clients;
 mod counter_collector;
@@ -76,7 +83,8 @@ impl PlayError {
     }
 }
 
-/// Runs a scenario, and blocks until it has ended and the cluster has settled. `progress` is called with a line of text for each event. Incorrect node behaviour appears in the report, not as an error.
+/// Runs a scenario, and blocks until it has ended and the cluster has settled. `progress` is called with a
+/// line of text for each event. Incorrect node behaviour appears in the report, not as an error.
 pub fn play(
     scenario: &Scenario,
     seed: u64,
@@ -87,7 +95,8 @@ pub fn play(
     check(scenario)?;
     let faults = director::faults(scenario, seed);
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;
-    // Create the network before the runtime, so that the runtime's threads inherit this thread's network namespace.
+    // Create the network before the runtime, so that the runtime's threads inherit this thread's network
+    // namespace.
     let mut network = network::Network::create(options.network, nodes)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)

@@ -2,7 +2,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// A fault on one link. `Slow` preserves packet order. `Late` delays some packets by a mean of `by`, so that others can overtake them.
+/// A fault on one link. `Slow` preserves packet order. `Late` delays some packets by a mean of `by`, so that
+/// others can overtake them.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum LinkFault {
     Cut,

@@ -1,6 +1,9 @@
-//! The network between the nodes: either the loopback interface, or one network namespace per node, connected by a bridge.
+//! The network between the nodes: either the loopback interface, or one network namespace per node, connected
+//! by a bridge.
 //!
-//! To cut a link in one direction, the sender gets an unused MAC address for the receiver, so its packets are silently lost, as on a broken cable. This needs no firewall and no extra kernel module. Links with other faults are routed through this process (`detour`).
+//! To cut a link in one direction, the sender gets an unused MAC address for the receiver, so its packets are
+//! silently lost, as on a broken cable. This needs no firewall and no extra kernel module. Links with other
+//! faults are routed through this process (`detour`).
 //!
 //! Only Linux has network namespaces. On other systems, all nodes use the loopback interface.
 
@@ -22,7 +25,8 @@ const PEER_PORT: u16 = 8099;
 const PORTS: std::ops::Range<u16> = 14_000..18_000;
 /// Packets to this MAC address are lost, which cuts a link.
 const UNUSED_HARDWARE: [u8; 6] = [0x02, 0x77, 0xff, 0xff, 0xff, 0xff];
-/// The MAC address for packets that are routed through this process. It is reachable through the TAP device, which itself has the bridge's address.
+/// The MAC address for packets that are routed through this process. It is reachable through the TAP device,
+/// which itself has the bridge's address.
 pub const DETOUR_HARDWARE: [u8; 6] = [0x02, 0x77, 0xfe, 0, 0, 0];
 /// The first three bytes of the nodes' IP addresses.
 pub const NET: [u8; 3] = [10, 77, 0];
@@ -100,7 +104,8 @@ impl Network {
         self.detour.is_some()
     }
 
-    /// Starts forwarding packets through this process, if the machine has TAP devices. Must be called inside the runtime, from the thread that created the network.
+    /// Starts forwarding packets through this process, if the machine has TAP devices. Must be called inside
+    /// the runtime, from the thread that created the network.
     #[cfg(target_os = "linux")]
     pub fn open_detour(&mut self, random: Stream) -> Result<(), PlayError> {
         if self.kind == NetworkKind::Loopback {
@@ -150,7 +155,8 @@ impl Network {
         set_neighbours(&changed, |link| target(&self.faults, link))
     }
 
-    /// Creates a namespace with a bridge, and one namespace per node with a veth pair to the bridge. Then moves this thread into the bridge's namespace.
+    /// Creates a namespace with a bridge, and one namespace per node with a veth pair to the bridge. Then
+    /// moves this thread into the bridge's namespace.
     fn create_namespaces(&self) -> io::Result<()> {
         delete_stale_namespaces();
         let hub = namespace("hub");

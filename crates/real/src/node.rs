@@ -78,7 +78,8 @@ impl Node {
                 .arg(node.dir.join("disk"))
                 .stderr(Stdio::null())
                 .status();
-            // Without permission to mount, the node gets no small disk, and the report lists the skipped faults.
+            // Without permission to mount, the node gets no small disk, and the report lists the skipped
+            // faults.
             node.machine.small_disk = mounted.is_ok_and(|status| status.success());
         }
         if let Some(ms) = machine.clock_ms {

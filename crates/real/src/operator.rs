@@ -49,7 +49,8 @@ impl Operator {
             Ok(()) => drop(self.pending.remove(0)),
             Err(why) => {
                 self.last_error = why;
-                // Discard the staged change that cannot be committed, so that it does not block the next attempt.
+                // Discard the staged change that cannot be committed, so that it does not block the next
+                // attempt.
                 _ = cartwheel(test_cluster, &["clear"], &url).await;
             }
         }

@@ -21,7 +21,8 @@ pub struct OutageLog {
 }
 
 impl OutageLog {
-    /// Records a fault that was injected during `injection` and ends at `end_ns`. Link faults and repeated faults are recorded through their parts instead.
+    /// Records a fault that was injected during `injection` and ends at `end_ns`. Link faults and repeated
+    /// faults are recorded through their parts instead.
     pub fn on_fault(&mut self, fault: &Fault, injection: &RangeInclusive<u64>, end_ns: u64) {
         let began_ns = *injection.start();
         let injected_ns = *injection.end();
@@ -67,7 +68,8 @@ impl OutageLog {
     pub fn on_link_fault_end(&mut self, links: &[Link], fault: LinkFault, removal: &RangeInclusive<u64>) {
         for part in links.iter().map(part_of) {
             let is_ongoing = |outage: &&mut Outage| {
-                (outage.part, outage.is_total, *outage.period.end()) == (part, fault == LinkFault::Cut, u64::MAX)
+                (outage.part, outage.is_total, *outage.period.end())
+                    == (part, fault == LinkFault::Cut, u64::MAX)
             };
             if let Some(outage) = self.outages.iter_mut().rfind(is_ongoing) {
                 outage.period = *outage.period.start()..=*removal.start();
@@ -78,17 +80,22 @@ impl OutageLog {
 
     /// Records that all links recovered at some point during `removal`.
     pub fn on_healed_network(&mut self, removal: &RangeInclusive<u64>) {
-        let is_ongoing = |outage: &&mut Outage| matches!(outage.part, Part::Link(..)) && *outage.period.end() == u64::MAX;
+        let is_ongoing =
+            |outage: &&mut Outage| matches!(outage.part, Part::Link(..)) && *outage.period.end() == u64::MAX;
         for outage in self.outages.iter_mut().filter(is_ongoing) {
             outage.period = *outage.period.start()..=*removal.start();
         }
         self.outages.push(Outage { part: Part::Network, period: removal.clone(), is_total: false });
     }
 
-    /// Returns all outages, given the node and time of each successful request. A node counts as recovered from its first success.
+    /// Returns all outages, given the node and time of each successful request. A node counts as recovered
+    /// from its first success.
     pub fn outages(&self, scenario: &Scenario, successes: &[(u32, u64)]) -> Vec<Outage> {
         let starting = self.returns.iter().map(|&(node, end_ns)| {
-            let later = successes.iter().filter(|(served_by, ns)| *served_by == node && *ns > end_ns).map(|(_, ns)| *ns);
+            let later = successes
+                .iter()
+                .filter(|(served_by, ns)| *served_by == node && *ns > end_ns)
+                .map(|(_, ns)| *ns);
             Outage {
                 part: Part::Node(node),
                 period: end_ns..=later.min().unwrap_or(u64::MAX),
@@ -113,11 +120,15 @@ fn part_of((from, to): &Link) -> Part {
     Part::Link(from + 1, to + 1)
 }
 
-/// Removes overload exemptions that lack evidence. A node's queues are not visible from outside, so an overload rejection counts only if, within one timeout of it, some write took as long as an overloaded queue would make it wait: a fortieth of the timeout.
+/// Removes overload exemptions that lack evidence. A node's queues are not visible from outside, so an
+/// overload rejection counts only if, within one timeout of it, some write took as long as an overloaded
+/// queue would make it wait: a fortieth of the timeout.
 pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
     let attempts = keys.iter().flat_map(|key| &key.writes).flat_map(|write| &write.attempts);
-    let waits: Vec<_> =
-        attempts.map(|attempt| (attempt.began_ns, attempt.ended_ns)).filter(|(_, ns)| *ns < u64::MAX).collect();
+    let waits: Vec<_> = attempts
+        .map(|attempt| (attempt.began_ns, attempt.ended_ns))
+        .filter(|(_, ns)| *ns < u64::MAX)
+        .collect();
     for attempt in keys.iter_mut().flat_map(|key| &mut key.writes).flat_map(|write| &mut write.attempts) {
         let Some(failure) = &mut attempt.failure else { continue };
         let at_ns = attempt.began_ns;

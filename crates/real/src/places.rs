@@ -1,4 +1,5 @@
-//! Latencies between zones for real nodes and clients. During a partition, clients are cut off along with their side.
+//! Latencies between zones for real nodes and clients. During a partition, clients are cut off along with
+//! their side.
 
 use std::time::Duration;
 
@@ -31,13 +32,18 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
         let what = "only the simulator can delay messages by their kind; leave it out".to_owned();
         return Err(PlayError::Unplayable { key, what });
     }
-    let routes =
-        scenario.zone.iter().flat_map(|zone| zone.latency_to.values()).map(|latency| ("zone.latency_to", latency));
-    let mut distances = network.between_zones.iter().map(|latency| ("network.between_zones", latency)).chain(routes);
+    let routes = scenario
+        .zone
+        .iter()
+        .flat_map(|zone| zone.latency_to.values())
+        .map(|latency| ("zone.latency_to", latency));
+    let mut distances =
+        network.between_zones.iter().map(|latency| ("network.between_zones", latency)).chain(routes);
     match distances.find(|(_, latency)| !matches!(latency, Latency::Fixed { .. })) {
-        Some((key, _)) => {
-            Err(PlayError::Unplayable { key, what: "the latency varies; allowed on real nodes: `fixed`".to_owned() })
-        }
+        Some((key, _)) => Err(PlayError::Unplayable {
+            key,
+            what: "the latency varies; allowed on real nodes: `fixed`".to_owned(),
+        }),
         None => Ok(()),
     }
 }
@@ -67,7 +73,8 @@ impl Places {
         Ok(Self { sites, faults: network.faults.clone() })
     }
 
-    /// Runs `exchange` with the network delays between a client and a node. Returns `None` after `time_limit` if the request or the response is lost.
+    /// Runs `exchange` with the network delays between a client and a node. Returns `None` after `time_limit`
+    /// if the request or the response is lost.
     pub async fn carry<T>(
         &self,
         (client, node): (usize, usize),

@@ -4,9 +4,11 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
-/// A process group that does not outlive this process, even if this process gets SIGKILL or the group's members are paused.
+/// A process group that does not outlive this process, even if this process gets SIGKILL or the group's
+/// members are paused.
 ///
-/// The group's leader is a shell that waits for its standard input to close, which happens when this process exits for any reason. The shell then kills the whole group.
+/// The group's leader is a shell that waits for its standard input to close, which happens when this process
+/// exits for any reason. The shell then kills the whole group.
 #[derive(Debug)]
 pub struct ProcessGroup {
     leader: Child,

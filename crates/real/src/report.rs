@@ -62,7 +62,8 @@ pub struct Report {
     pub puts: Requests,
     #[serde(flatten)]
     pub clients: ClientFigures,
-    /// The clients' counters, and the nodes' counters summed across restarts. The latter can be too low, because a killed node loses what it counted since the last poll.
+    /// The clients' counters, and the nodes' counters summed across restarts. The latter can be too low,
+    /// because a killed node loses what it counted since the last poll.
     pub counters: BTreeMap<String, u64>,
     pub ended: Vec<String>,
     pub unsettled: Option<String>,
@@ -260,7 +261,8 @@ impl Report {
     }
 }
 
-/// Returns the expected events that did not happen often enough. Only faults and events that the nodes count can be checked, so the others are added to `ignored`.
+/// Returns the expected events that did not happen often enough. Only faults and events that the nodes count
+/// can be checked, so the others are added to `ignored`.
 fn find_unmet(
     scenario: &Scenario,
     fault_log: &FaultLog,

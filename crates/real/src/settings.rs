@@ -1,6 +1,8 @@
 //! Configures real nodes with the same settings and ring as simulated ones.
 //!
-//! The founding members get the scenario's first ring as `first_homes`. Later rings come from the claim, which breaks ties by node ID. A simulated ID is the node's number, but a real one is the hash of its name. So if the membership can change, nodes get names whose hashes sort in the order of their numbers.
+//! The founding members get the scenario's first ring as `first_homes`. Later rings come from the claim,
+//! which breaks ties by node ID. A simulated ID is the node's number, but a real one is the hash of its name.
+//! So if the membership can change, nodes get names whose hashes sort in the order of their numbers.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -55,7 +57,8 @@ pub fn for_binaries(
     Ok(files)
 }
 
-/// Writes only the settings that differ from the defaults of this release, because an older one may not know the others.
+/// Writes only the settings that differ from the defaults of this release, because an older one may not know
+/// the others.
 pub fn write(config: &ConfigFile, path: &Path) -> io::Result<()> {
     const ALWAYS: [&str; 6] = ["cluster", "node", "data", "http", "peer", "member"];
     let ConfigFile { cluster, node, http, peer, members, .. } = config.clone();
@@ -72,7 +75,11 @@ fn is_accepted(config: &ConfigFile, options: &Options) -> io::Result<bool> {
     write(config, &path)?;
     // A binary that cannot run at all is reported later, with the name of its node.
     let is_accepted = options.before.iter().chain([&options.binary]).all(|binary| {
-        Command::new(binary).args(["config", "check"]).arg(&path).output().is_ok_and(|output| output.status.success())
+        Command::new(binary)
+            .args(["config", "check"])
+            .arg(&path)
+            .output()
+            .is_ok_and(|output| output.status.success())
     });
     fs::remove_file(path).map(|()| is_accepted)
 }
@@ -197,7 +204,9 @@ mod tests {
             let view = |ring: &Ring, ids: Vec<NodeId>| {
                 let partitions = ring.partitions();
                 let n = scenario.cluster.n;
-                let list = |partition| numbers(ring.partition_preference_list(Partition(partition), n).nodes(), &ids);
+                let list = |partition| {
+                    numbers(ring.partition_preference_list(Partition(partition), n).nodes(), &ids)
+                };
                 let claimants = ids.iter().zip(scenario.shares()).map(|(id, share)| share.claimant(*id));
                 let joined = claim_homes(ring.homes(), &Vec::from_iter(claimants), partitions, n);
                 (Vec::from_iter((0..partitions).map(list)), numbers(&joined, &ids))

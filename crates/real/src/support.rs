@@ -1,4 +1,5 @@
-//! Scenario features that real nodes do not support. These are either rejected, or reported as having no effect.
+//! Scenario features that real nodes do not support. These are either rejected, or reported as having no
+//! effect.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,7 +17,8 @@ pub const UNCHECKED: &str = "only the simulator checks it";
 /// The keys that had no effect, each with the reason.
 pub type Ignored = BTreeMap<String, &'static str>;
 
-/// Partly supported sections: the section, its supported keys, and the reason why all others are ignored. A new key is reported as ignored until it is listed here.
+/// Partly supported sections: the section, its supported keys, and the reason why all others are ignored. A
+/// new key is reported as ignored until it is listed here.
 const PLAYED: [(&str, &str, &str); 5] = [
     (
         "cluster",
@@ -42,7 +44,11 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
     }
     let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     let refusals = [
-        (scenario.has_leader(), "cluster.replication", "only the simulator supports leader-based replication"),
+        (
+            scenario.has_leader(),
+            "cluster.replication",
+            "only the simulator supports leader-based replication",
+        ),
         (scenario.expiry.is_some(), "expiry", "real runs do not support expiry; leave it out"),
         (scenario.listing.is_some(), "listing", "real runs do not support listings; leave it out"),
         (

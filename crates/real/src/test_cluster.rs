@@ -18,7 +18,8 @@ pub struct TestCluster {
     pub nodes: Vec<Node>,
     pub network: Network,
     pub binary: PathBuf,
-    /// For each node, whether it should be running. Set when a spare first starts, and cleared when a node is killed permanently.
+    /// For each node, whether it should be running. Set when a spare first starts, and cleared when a node is
+    /// killed permanently.
     pub is_in_use: Vec<bool>,
     pub ignored: Ignored,
     /// Declared last, so that the nodes are dropped before it kills their processes.
@@ -104,14 +105,17 @@ impl TestCluster {
 
 /// Returns the machine features that the 1-based node `number` needs for the scenario's faults.
 fn machine(scenario: &Scenario, seed: u64, number: u32) -> Machine {
-    let nemesis_uses =
-        |weight: fn(&NemesisSpec) -> u32| scenario.nemesis.as_ref().is_some_and(|nemesis| weight(nemesis) > 0);
+    let nemesis_uses = |weight: fn(&NemesisSpec) -> u32| {
+        scenario.nemesis.as_ref().is_some_and(|nemesis| weight(nemesis) > 0)
+    };
     let fills = |fault: &Fault| matches!(fault, Fault::DiskFull { node, .. } if *node == number);
     let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });
     let small_disk = nemesis_uses(|nemesis| nemesis.disk_full) || scenario.fault.iter().any(fills);
     let offset_max = scenario.clock.offset_max;
     let has_clock = Machine::can_set_clocks()
-        && (!offset_max.is_zero() || nemesis_uses(|nemesis| nemesis.clock_jump) || scenario.fault.iter().any(jumps));
+        && (!offset_max.is_zero()
+            || nemesis_uses(|nemesis| nemesis.clock_jump)
+            || scenario.fault.iter().any(jumps));
     let clock_ms = has_clock.then(|| {
         let mut draws = Streams::new(seed).stream(Component::Clock { node: number - 1 });
         let offset_max_us = offset_max.ns() / 1_000;

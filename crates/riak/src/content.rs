@@ -1,7 +1,9 @@
-//! A client's value and its metadata. [`Value::Data`] holds the encoded [`Content`], so that both APIs (HTTP and protocol buffers) share one stored form.
+//! A client's value and its metadata. [`Value::Data`] holds the encoded [`Content`], so that both APIs (HTTP
+//! and protocol buffers) share one stored form.
 //!
-//! The message is Riak's `RpbContent`. Some of its fields (`vtag`, `last_mod`, `last_mod_usecs`, `deleted` and `expires_at`) describe the
-//! version, not the written value. They are computed for each response and never stored.
+//! The message is Riak's `RpbContent`. Some of its fields (`vtag`, `last_mod`, `last_mod_usecs`, `deleted`
+//! and `expires_at`) describe the version, not the written value. They are computed for each response and
+//! never stored.
 
 use bytes::Bytes;
 use cartwheel_core::version::Value;

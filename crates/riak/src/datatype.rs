@@ -46,7 +46,8 @@ pub fn value_of(answer: &Answer, kind: Kind) -> Option<Arc<DataType>> {
     MergedValue::of(&answer.siblings, kind).value
 }
 
-/// Converts a data type to a plain object, for clients that read the key as one. The object has Riak's media type, but its bytes are in Cartwheel's format.
+/// Converts a data type to a plain object, for clients that read the key as one. The object has Riak's media
+/// type, but its bytes are in Cartwheel's format.
 pub fn as_content(value: &DataType) -> Content {
     Content {
         value: cartwheel_wire::encode_data_type(value),

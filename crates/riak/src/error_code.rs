@@ -1,4 +1,5 @@
-//! Machine-readable error codes. Riak's APIs only have error messages, so each error response also carries a code: in the `X-Cartwheel-Error-Code` header or, on request, in the `code` field of [`RpbErrorResp`].
+//! Machine-readable error codes. Riak's APIs only have error messages, so each error response also carries a
+//! code: in the `X-Cartwheel-Error-Code` header or, on request, in the `code` field of [`RpbErrorResp`].
 
 mod older_releases;
 
@@ -13,7 +14,8 @@ use crate::pb::message::RpbErrorResp;
 
 const HEADER: HeaderName = HeaderName::from_static("x-cartwheel-error-code");
 
-/// The kind of a failed request. A code's name never changes, and neither does its result for [`Self::may_be_done`].
+/// The kind of a failed request. A code's name never changes, and neither does its result for
+/// [`Self::may_be_done`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr, strum::VariantArray)]
 #[strum(serialize_all = "snake_case")]
 #[non_exhaustive]
@@ -96,7 +98,8 @@ impl RpbErrorResp {
         }
     }
 
-    /// Returns whether the node closes the connection after this error. A client needs to be told, because it may send its next request before it notices.
+    /// Returns whether the node closes the connection after this error. A client needs to be told, because it
+    /// may send its next request before it notices.
     pub fn ends_connection(&self) -> bool {
         self.closes.unwrap_or_else(|| older_releases::ends_connection(&self.text()))
     }

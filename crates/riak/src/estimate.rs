@@ -19,7 +19,8 @@ pub fn estimate(hll: &Hll) -> u64 {
     (m * m / (2.0 * std::f64::consts::LN_2 * z)).round() as u64
 }
 
-/// The paper's sigma function, for the registers that have not counted any element. Infinite if all registers are empty.
+/// The paper's sigma function, for the registers that have not counted any element. Infinite if all registers
+/// are empty.
 fn sigma(mut x: f64) -> f64 {
     if x >= 1.0 {
         return f64::INFINITY;

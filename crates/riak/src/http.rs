@@ -1,6 +1,8 @@
 //! Converts the head of a request in Riak's HTTP API to a [`Call`], and the core's answer to a response.
 //!
-//! The node's HTTP server reads the head and calls [`Call::parse`], and reads the body only if the call needs one. It then passes the call's operation to the core, and renders the result. Every invalid request results in a [`Refusal`]: a client that asks for something unsupported always gets an error.
+//! The node's HTTP server reads the head and calls [`Call::parse`], and reads the body only if the call needs
+//! one. It then passes the call's operation to the core, and renders the result. Every invalid request
+//! results in a [`Refusal`]: a client that asks for something unsupported always gets an error.
 
 mod accept;
 mod call;

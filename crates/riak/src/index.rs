@@ -1,7 +1,8 @@
-//! Secondary indexes for both APIs: extracting the entries of a stored value, parsing queries, and encoding continuations.
+//! Secondary indexes for both APIs: extracting the entries of a stored value, parsing queries, and encoding
+//! continuations.
 //!
-//! The core and the store compare terms byte by byte. The term of a `_bin` index is stored as the client wrote it. The term of
-//! an `_int` index is an integer of any length. Its encoding sorts like the numbers:
+//! The core and the store compare terms byte by byte. The term of a `_bin` index is stored as the client
+//! wrote it. The term of an `_int` index is an integer of any length. Its encoding sorts like the numbers:
 //!
 //! | number | bytes |
 //! |---|---|
@@ -20,8 +21,8 @@ use cartwheel_wire::limits::{KEY_BYTES_MAX, TERM_BYTES_MAX};
 
 use crate::content::{Content, Pair};
 
-/// The version of the index entries that [`entries`] returns. Increment it when they change, so that the stores rebuild their
-/// indexes.
+/// The version of the index entries that [`entries`] returns. Increment it when they change, so that the
+/// stores rebuild their indexes.
 pub const INDEXER_VERSION: u32 = 1;
 
 /// The index of a bucket's keys by name.
@@ -103,8 +104,8 @@ fn decode_integer(encoded: &[u8]) -> Bytes {
     }
 }
 
-/// Returns the index entries of a stored value: the names of the indexes and the encoded terms. If `data` is not a valid
-/// [`Content`], there are none.
+/// Returns the index entries of a stored value: the names of the indexes and the encoded terms. If `data` is
+/// not a valid [`Content`], there are none.
 pub fn entries(data: &Bytes) -> Vec<(Bytes, Bytes)> {
     let Ok(content) = Content::from_data(data) else { return Vec::new() };
     content.indexes.iter().filter_map(encode_entry).collect()

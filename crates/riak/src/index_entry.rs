@@ -7,13 +7,17 @@ use crate::index::Kind;
 pub enum IndexEntryError {
     #[error("index {} has no known type", String::from_utf8_lossy(.0))]
     Field(Vec<u8>),
-    #[error("{} is not a valid value for index {}", String::from_utf8_lossy(value), String::from_utf8_lossy(field))]
+    #[error(
+        "{} is not a valid value for index {}",
+        String::from_utf8_lossy(value),
+        String::from_utf8_lossy(field)
+    )]
     Value { field: Vec<u8>, value: Vec<u8> },
 }
 
-/// Normalizes the index entries of a write: the names are in lower case, integers have no superfluous characters, and the
-/// entries are sorted and unique. Clients often read an object, add entries and write it again. If equal entries were not
-/// combined, their number would grow without limit.
+/// Normalizes the index entries of a write: the names are in lower case, integers have no superfluous
+/// characters, and the entries are sorted and unique. Clients often read an object, add entries and write it
+/// again. If equal entries were not combined, their number would grow without limit.
 ///
 /// Entries in Riak's own indexes `$key` and `$bucket` are allowed too.
 pub fn normalize<'a>(

@@ -7,7 +7,8 @@ use serde_json::Value;
 pub enum InvalidBytes {
     /// Replace them with U+FFFD, which any parser accepts.
     Replaced,
-    /// Escape each as a lone surrogate from `\udc80` to `\udcff`, as in Python's PEP 383, so that a client can restore it.
+    /// Escape each as a lone surrogate from `\udc80` to `\udcff`, as in Python's PEP 383, so that a client
+    /// can restore it.
     Escaped,
 }
 

@@ -1,4 +1,5 @@
-//! Converts between Riak's wire formats and the core's requests and answers. This crate does no I/O: the node provides the sockets, tasks and clocks.
+//! Converts between Riak's wire formats and the core's requests and answers. This crate does no I/O: the node
+//! provides the sockets, tasks and clocks.
 //!
 //! - [`content`]: the stored form of a value, for both APIs.
 //! - [`index`]: secondary indexes.
@@ -8,7 +9,8 @@
 //! - [`ErrorCode`]: the kind of a failure, for both APIs.
 //! - [`serve`]: the steps of a request for a key, on a real or simulated node.
 //!
-//! The text and layout of responses follow recordings of Riak KV 3.2.3 (`tests/golden/`), because client libraries depend on them.
+//! The text and layout of responses follow recordings of Riak KV 3.2.3 (`tests/golden/`), because client
+//! libraries depend on them.
 
 pub mod content;
 mod datatype;

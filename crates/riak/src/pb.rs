@@ -2,7 +2,10 @@
 //!
 //! [`message`] defines the messages, [`frame`] their frames, and [`code`] their codes.
 //!
-//! The node's server reads frames from a connection, and decodes each with [`Request::read`]. It converts requests for keys ([`Get`], [`Put`], [`Delete`], [`DtFetch`], [`DtUpdate`]) to operations for the core, and the core's answer to a response. Every invalid request results in a [`Refusal`], which has Riak's error text and determines whether the node then closes the connection, as Riak would.
+//! The node's server reads frames from a connection, and decodes each with [`Request::read`]. It converts
+//! requests for keys ([`Get`], [`Put`], [`Delete`], [`DtFetch`], [`DtUpdate`]) to operations for the core,
+//! and the core's answer to a response. Every invalid request results in a [`Refusal`], which has Riak's
+//! error text and determines whether the node then closes the connection, as Riak would.
 
 pub mod code;
 mod datatype;

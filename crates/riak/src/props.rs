@@ -1,8 +1,13 @@
-//! The properties of buckets and bucket types, as JSON values with Riak's names: parsing those that clients set, rendering those that clients read, and the error messages.
+//! The properties of buckets and bucket types, as JSON values with Riak's names: parsing those that clients
+//! set, rendering those that clients read, and the error messages.
 //!
-//! Both APIs and `cartwheel admin` use this module. Properties that the core knows have their own fields in [`Props`]. Others, which only mean something to Riak or to an application, are stored as JSON text and returned unchanged.
+//! Both APIs and `cartwheel admin` use this module. Properties that the core knows have their own fields in
+//! [`Props`]. Others, which only mean something to Riak or to an application, are stored as JSON text and
+//! returned unchanged.
 //!
-//! Some properties refer to Erlang functions (hooks, a custom hash function, a custom link function), which Cartwheel cannot run. They are rejected unless they have the value that a read returns, so a client can send back the properties that it has read.
+//! Some properties refer to Erlang functions (hooks, a custom hash function, a custom link function), which
+//! Cartwheel cannot run. They are rejected unless they have the value that a read returns, so a client can
+//! send back the properties that it has read.
 
 mod error;
 mod message;

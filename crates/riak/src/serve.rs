@@ -1,4 +1,5 @@
-//! Serves key requests for both APIs, each as a sequence of steps. The production node and the application simulator run the same functions, each with its own [`Node`].
+//! Serves key requests for both APIs, each as a sequence of steps. The production node and the application
+//! simulator run the same functions, each with its own [`Node`].
 
 pub mod http;
 pub mod pb;
@@ -42,7 +43,8 @@ pub struct Step {
     pub key: Key,
     pub op: ClientOp,
     pub timeout: Option<Duration>,
-    /// Whether the core receives the step as [`Input::GetForWrite`](cartwheel_core::internal::Input::GetForWrite).
+    /// Whether the core receives the step as
+    /// [`Input::GetForWrite`](cartwheel_core::internal::Input::GetForWrite).
     pub is_get_for_write: bool,
 }
 
@@ -51,7 +53,8 @@ impl Step {
         Self { request, key: key.clone(), op, timeout, is_get_for_write: false }
     }
 
-    /// Forbids a sloppy read: if this is a get, fallbacks that do not have the key do not count towards the quorum.
+    /// Forbids a sloppy read: if this is a get, fallbacks that do not have the key do not count towards the
+    /// quorum.
     #[must_use]
     pub fn unfilled(self) -> Self {
         Self { is_get_for_write: matches!(self.op, ClientOp::Get(_)), ..self }
@@ -119,7 +122,9 @@ async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, ClientEr
     }
 }
 
-/// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail just because fewer than R nodes have the key. In that case one replica is enough, unless the client set a quorum explicitly.
+/// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail
+/// just because fewer than R nodes have the key. In that case one replica is enough, unless the client set a
+/// quorum explicitly.
 async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, ClientError> {
     let result = read.clone().unfilled().run(node).await;
     let Err(ClientError::QuorumUnmet { got: 1.., .. }) = &result else {
@@ -136,7 +141,8 @@ async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, ClientE
     Step { op: ClientOp::Get(options), ..read }.unfilled().run(node).await.or(result)
 }
 
-/// Updates a data type. With `returns_value`, the answer contains the new value. The coordinator may have missed earlier updates while it was down, so that value is merged with the result of a get.
+/// Updates a data type. With `returns_value`, the answer contains the new value. The coordinator may have
+/// missed earlier updates while it was down, so that value is merged with the result of a get.
 pub async fn update(
     node: &impl Node,
     request: RequestId,

@@ -11,7 +11,8 @@ const COMPILED_BYTES_MAX: usize = 1 << 20;
 #[derive(Clone, Debug)]
 pub struct TermFilter {
     regex: Regex,
-    /// `false` for the `$key` and `$bucket` indexes, which have no terms. The pattern then applies to the keys.
+    /// `false` for the `$key` and `$bucket` indexes, which have no terms. The pattern then applies to the
+    /// keys.
     has_terms: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Creates short identifiers: the tags of versions and of sets of siblings, and the keys that the node generates.
+//! Creates short identifiers: the tags of versions and of sets of siblings, and the keys that the node
+//! generates.
 
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Dot, Siblings};
@@ -14,7 +15,8 @@ pub fn of_siblings(siblings: &Siblings) -> String {
     base62(siblings.digest().0)
 }
 
-/// Generates the key for a write that has none. The key is derived from the request ID, so a retry gets the same key.
+/// Generates the key for a write that has none. The key is derived from the request ID, so a retry gets the
+/// same key.
 pub fn key_for(request: RequestId) -> String {
     base62(xxh3_128(&request.0.to_le_bytes()))
 }

@@ -1,8 +1,9 @@
-//! Replays recorded exchanges with Riak against the HTTP mapping. A simple in-memory store stands in for the node.
+//! Replays recorded exchanges with Riak against the HTTP mapping. A simple in-memory store stands in for the
+//! node.
 //!
-//! Some values always differ from Riak's: contexts, tags, dates, boundaries and generated keys. The tests check only
-//! that they are present where Riak sent one. If the recording uses such a value in a later request, the tests send our
-//! value instead.
+//! Some values always differ from Riak's: contexts, tags, dates, boundaries and generated keys. The tests
+//! check only that they are present where Riak sent one. If the recording uses such a value in a later
+//! request, the tests send our value instead.
 
 #[path = "http_golden/exchange.rs"]
 mod exchange;
@@ -54,8 +55,8 @@ fn properties_match_the_recording() {
     replay(&recordings::PROPS);
 }
 
-/// Checks behaviour that no recording contains, but that follows from Riak's source code (`riak_kv_wm_object`,
-/// `riak_kv_wm_counter`, `riak_index`).
+/// Checks behaviour that no recording contains, but that follows from Riak's source code
+/// (`riak_kv_wm_object`, `riak_kv_wm_counter`, `riak_index`).
 #[test]
 fn unrecorded_cases_follow_riaks_source_code() {
     let mut node = InMemoryNode::default();
@@ -69,7 +70,8 @@ fn unrecorded_cases_follow_riaks_source_code() {
     };
     let json = "{\"Content-Type\":\"application/json\",\"Accept\":\"application/json\"}";
 
-    // A write that creates siblings succeeds even if the client accepts neither format for them, because it has already been applied.
+    // A write that creates siblings succeeds even if the client accepts neither format for them, because it
+    // has already been applied.
     let props = request("PUT", "/buckets/s/props", json, "{\"props\":{\"allow_mult\":true}}");
     assert_eq!(props.status(), 204);
     assert_eq!(request("PUT", "/buckets/s/keys/k?returnbody=true", json, "1").status(), 200);
@@ -77,7 +79,10 @@ fn unrecorded_cases_follow_riaks_source_code() {
     assert_eq!((listed.status().as_u16(), text(&listed).lines().next()), (300, Some("Siblings:")));
     let any = "{\"Content-Type\":\"application/json\",\"Accept\":\"*/*\"}";
     let whole = request("PUT", "/buckets/s/keys/k?returnbody=true", any, "3");
-    assert!(header(&whole, "content-type").is_some_and(|value| value.starts_with("multipart/mixed")), "{whole:?}");
+    assert!(
+        header(&whole, "content-type").is_some_and(|value| value.starts_with("multipart/mixed")),
+        "{whole:?}"
+    );
     assert_eq!(request("GET", "/buckets/s/keys/k", json, "").status(), 406, "a read may be refused");
     // Only `true` requests the body. Other values are ignored, without an error.
     assert_eq!(request("PUT", "/buckets/s/keys/l?returnbody=1", json, "1").status(), 204);

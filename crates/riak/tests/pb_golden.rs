@@ -1,7 +1,8 @@
-//! Replays recorded frames against the protocol buffers mapping. A simple in-memory store stands in for the node.
+//! Replays recorded frames against the protocol buffers mapping. A simple in-memory store stands in for the
+//! node.
 //!
-//! Some values always differ from Riak's: contexts, tags, dates and generated keys. As in `http_golden`, the tests check only
-//! that they are present where Riak sent one.
+//! Some values always differ from Riak's: contexts, tags, dates and generated keys. As in `http_golden`, the
+//! tests check only that they are present where Riak sent one.
 
 #[path = "pb_golden/compare.rs"]
 mod compare;
@@ -140,8 +141,8 @@ fn framed<M: CodedMessage>(message: &M) -> Frame {
     Frame { code: M::CODE, body: message.encode_to_vec().into() }
 }
 
-/// The exchanges that this test skips: a get without a key (Riak reads the key `undefined`, Cartwheel refuses the request), and
-/// exchanges that depend on the data types of the recorded node.
+/// The exchanges that this test skips: a get without a key (Riak reads the key `undefined`, Cartwheel refuses
+/// the request), and exchanges that depend on the data types of the recorded node.
 const SKIPPED: [&str; 4] =
     ["get missing required key", "get on crdt key via kv", "kv put in crdt bucket", "write_once rb"];
 

@@ -1,6 +1,6 @@
-//! Runs the study of the handoff storm: the same scenario with and without the controller that throttles background
-//! work. It prints both results, and draws `docs/figures/handoff-storm.svg`. The first argument is the seed; the
-//! default is 1.
+//! Runs the study of the handoff storm: the same scenario with and without the controller that throttles
+//! background work. It prints both results, and draws `docs/figures/handoff-storm.svg`. The first argument is
+//! the seed; the default is 1.
 
 #![allow(clippy::print_stdout, reason = "a study prints what it found")]
 

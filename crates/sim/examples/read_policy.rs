@@ -1,4 +1,5 @@
-//! Adds a read policy of its own, and compares it with the two built-in ones: `cargo run --release -p cartwheel-sim --example read_policy`.
+//! Adds a read policy of its own, and compares it with the two built-in ones:
+//! `cargo run --release -p cartwheel-sim --example read_policy`.
 
 #![allow(clippy::print_stdout, reason = "a study prints what it found")]
 
@@ -19,7 +20,8 @@ workload.ycsb = { mix = "b", clients = 20, keys = 200, rate = 1000 }
 fault = [{ slow_node = { at = "5s", lasts = "10s", node = 2, factor = 30 } }]
 "#;
 
-/// Asks one home more than the get needs, the fastest first. The coordinator asks the others only if these fail.
+/// Asks one home more than the get needs, the fastest first. The coordinator asks the others only if these
+/// fail.
 fn one_spare(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
     let mut homes = get.homes.to_vec();
     homes.sort_by_key(|home| (home.is_suspected, home.latency.mean));

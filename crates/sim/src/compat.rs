@@ -1,6 +1,9 @@
 //! The parts of the released API that Cartwheel itself does not use, and conversions to and from them.
 //!
-//! A public enum, or a struct with only public fields, cannot be extended without breaking callers. Each such type that needs to grow therefore exists twice. The project uses the *open* one in [`crate::internal`], and callers get the *frozen* copy in this module. The functions here convert their arguments and delegate to the simulator.
+//! A public enum, or a struct with only public fields, cannot be extended without breaking callers. Each such
+//! type that needs to grow therefore exists twice. The project uses the *open* one in [`crate::internal`],
+//! and callers get the *frozen* copy in this module. The functions here convert their arguments and delegate
+//! to the simulator.
 
 pub mod application;
 pub mod cause;

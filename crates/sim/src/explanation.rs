@@ -1,4 +1,5 @@
-//! Views of a run for people and for other tools: reports, HTML pages, recordings, and the cluster state at a given time.
+//! Views of a run for people and for other tools: reports, HTML pages, recordings, and the cluster state at a
+//! given time.
 
 pub mod cause;
 pub mod operations;

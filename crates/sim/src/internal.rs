@@ -1,6 +1,7 @@
 //! Items for Cartwheel's other crates only. They can change in any release.
 //!
-//! Most are types that must stay extensible, and the functions that take them. Their public counterparts are in `compat`.
+//! Most are types that must stay extensible, and the functions that take them. Their public counterparts are
+//! in `compat`.
 
 pub use crate::explanation::cause;
 pub use crate::explanation::report::states::{ReachedStates, Situation, State};

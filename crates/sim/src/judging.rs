@@ -1,4 +1,5 @@
-//! Checks the disks against what clients wrote, and gives the guarantee checkers their view of a run: the requests, the faults and the final reads.
+//! Checks the disks against what clients wrote, and gives the guarantee checkers their view of a run: the
+//! requests, the faults and the final reads.
 
 pub mod checkpoints;
 pub(crate) mod disk_queues;
@@ -30,7 +31,8 @@ use crate::simulator::nodes::Nodes;
 use crate::simulator::observers::meter::Meter;
 use crate::simulator::workload::Clients;
 
-/// The state of a run, borrowed for checking. Checking may complete and trim the run's records, but cannot schedule an event or change a node.
+/// The state of a run, borrowed for checking. Checking may complete and trim the run's records, but cannot
+/// schedule an event or change a node.
 pub(crate) struct Evidence<'a> {
     pub scenario: &'a Scenario,
     pub agenda: &'a Agenda,
@@ -158,7 +160,8 @@ impl Evidence<'_> {
         judge_service(&self.observations(), log)
     }
 
-    /// Marks `history` as single-valued if its bucket was. `key` is a valid index only if `history` has plain values.
+    /// Marks `history` as single-valued if its bucket was. `key` is a valid index only if `history` has plain
+    /// values.
     fn with_kind(&self, key: usize, mut history: KeyHistory) -> KeyHistory {
         if history.kind == KeyKind::Siblings
             && let Some(period) = self.oracle.findings.one_value.period(&self.clients.keys()[key])
@@ -206,7 +209,8 @@ impl Evidence<'_> {
         }
     }
 
-    /// Returns all versions of a key on any disk, except those that a stale disk kept after their delete was reaped.
+    /// Returns all versions of a key on any disk, except those that a stale disk kept after their delete was
+    /// reaped.
     fn state_on_disks(&self, key: usize) -> Siblings {
         let key = &self.clients.keys()[key];
         let truth = self.clients.truth();

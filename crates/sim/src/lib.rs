@@ -1,5 +1,5 @@
-//! Simulates clusters deterministically: a scenario and a seed give the same run, bit for bit, on every machine with the same
-//! build.
+//! Simulates clusters deterministically: a scenario and a seed give the same run, bit for bit, on every
+//! machine with the same build.
 //!
 //! ```
 //! let text = r#"
@@ -18,14 +18,16 @@
 //! # Ok::<(), cartwheel_sim::ScenarioError>(())
 //! ```
 //!
-//! [`ScenarioFile::run`] takes a seed, and returns a [`Report`]. [`ScenarioFile::run_observed`] also passes what happens to
-//! [`Observers`]. Four modules handle one run:
+//! [`ScenarioFile::run`] takes a seed, and returns a [`Report`]. [`ScenarioFile::run_observed`] also passes
+//! what happens to [`Observers`]. Four modules handle one run:
 //!
 //! - `scenario` describes it: it reads, writes and checks scenario files.
-//! - `simulator` runs it: the unchanged protocol core of the production node gets simulated networks, disks and clocks,
-//!   the clients of a [`workload`], and the faults of the [`nemesis`].
-//! - `judging` judges it: oracles check the promises of the cluster, and `cartwheel-check` rules on what the clients saw.
-//! - `explanation` explains it to people and other tools: as a [`report`], a cause, a [`trace`] or a [`replay`](mod@replay).
+//! - `simulator` runs it: the unchanged protocol core of the production node gets simulated networks, disks
+//!   and clocks, the clients of a [`workload`], and the faults of the [`nemesis`].
+//! - `judging` judges it: oracles check the promises of the cluster, and `cartwheel-check` rules on what the
+//!   clients saw.
+//! - `explanation` explains it to people and other tools: as a [`report`], a cause, a [`trace`] or a
+//!   [`replay`](mod@replay).
 //!
 //! `search` stands above them. It draws the [`swarm`], [`fuzz`]es many runs, and [`shrink`]s those that fail.
 
@@ -59,8 +61,10 @@ pub use scenario::{Promise, Scenario, ScenarioError, ScenarioFile, latency};
 pub use search::museum;
 pub use simulator::{streams, workload};
 
-/// The commit of this build. A release build takes it from git, and any build from the variable `CARTWHEEL_COMMIT`.
+/// The commit of this build. A release build takes it from git, and any build from the variable
+/// `CARTWHEEL_COMMIT`.
 pub const COMMIT: Option<&str> = option_env!("CARTWHEEL_BUILD_COMMIT");
 
-/// The version of this build, such as `0.1.2 (1a2b3c4d5e)`, with its [`COMMIT`]. A seed gives the same run only in the same build.
+/// The version of this build, such as `0.1.2 (1a2b3c4d5e)`, with its [`COMMIT`]. A seed gives the same run
+/// only in the same build.
 pub const BUILD: &str = env!("CARTWHEEL_BUILD");

@@ -1,4 +1,5 @@
-//! Conversions between the three ways to identify a node: its zero-based index, its one-based number, and its ID.
+//! Conversions between the three ways to identify a node: its zero-based index, its one-based number, and its
+//! ID.
 
 use std::fmt;
 

@@ -74,22 +74,26 @@ pub struct ClusterSpec {
     /// N, the number of homes (primary replicas) of each key.
     #[serde(default = "ClusterSpec::default_n")]
     pub n: u8,
-    /// Whether the cluster starts with the ring format of earlier releases, which lists only each partition's owner until the first membership change.
+    /// Whether the cluster starts with the ring format of earlier releases, which lists only each partition's
+    /// owner until the first membership change.
     #[serde(default)]
     pub old_ring: bool,
-    /// The number of zones, or 0 for none. Nodes are assigned round-robin: n1 to the first, n2 to the second, and so on.
+    /// The number of zones, or 0 for none. Nodes are assigned round-robin: n1 to the first, n2 to the second,
+    /// and so on.
     #[serde(default)]
     pub zones: u32,
     /// The weights of n1, n2 and so on. A short list is repeated. By default, all nodes have the same weight.
     #[serde(default)]
     pub weights: Vec<u16>,
-    /// The N homes of each partition in the first ring, as node numbers from 1. A short list is repeated. By default, the founding members are assigned round-robin.
+    /// The N homes of each partition in the first ring, as node numbers from 1. A short list is repeated. By
+    /// default, the founding members are assigned round-robin.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub homes: Vec<Vec<u32>>,
     /// How a get chooses which homes to ask first.
     #[serde(default)]
     pub read_policy: ReadPolicySpec,
-    /// How long a hedged get waits before asking the other homes. With 0, the delay adapts to the homes' latencies.
+    /// How long a hedged get waits before asking the other homes. With 0, the delay adapts to the homes'
+    /// latencies.
     #[serde(default)]
     pub hedge_after: Span,
     /// R, the number of nodes that must answer a get.
@@ -104,7 +108,8 @@ pub struct ClusterSpec {
     /// How long a coordinator works on a client's request before timing out.
     #[serde(default = "millis::<1_000>")]
     pub request_timeout: Span,
-    /// How long to wait for a replica before using a fallback. A coordinator must accept a forwarded put within the same time.
+    /// How long to wait for a replica before using a fallback. A coordinator must accept a forwarded put
+    /// within the same time.
     #[serde(default = "millis::<100>")]
     pub replica_timeout: Span,
     /// The number of consecutive requests that a peer must leave unanswered before it is suspected.
@@ -113,7 +118,8 @@ pub struct ClusterSpec {
     /// The interval between hint delivery passes, and between pings of a suspected peer.
     #[serde(default = "millis::<500>")]
     pub hint_interval: Span,
-    /// The maximum number of entries in a version's causal history. Longer ones are pruned when the version is written.
+    /// The maximum number of entries in a version's causal history. Longer ones are pruned when the version
+    /// is written.
     #[serde(default = "count::<10>")]
     pub past_entries_max: u32,
     /// The maximum total size of the values that a node holds hints for, per home, in bytes.
@@ -128,22 +134,27 @@ pub struct ClusterSpec {
     /// The size of a key's values, in bytes, from which a home may answer a get with just a digest.
     #[serde(default = "count::<4_096>")]
     pub digest_reply_bytes_min: u32,
-    /// The number of nodes that operators can add to the cluster. They are numbered after the founding members.
+    /// The number of nodes that operators can add to the cluster. They are numbered after the founding
+    /// members.
     #[serde(default)]
     pub spares: u32,
     /// The interval between a node's probes of other nodes (SWIM's protocol period).
     #[serde(default = "millis::<1_000>")]
     pub swim_interval: Span,
-    /// The interval between a node's gossip messages. After a restart, a node waits at most this long for its peers.
+    /// The interval between a node's gossip messages. After a restart, a node waits at most this long for its
+    /// peers.
     #[serde(default = "millis::<500>")]
     pub gossip_interval: Span,
-    /// The delay before each round that confirms a tombstone for reaping. With 0, tombstones are never reaped.
+    /// The delay before each round that confirms a tombstone for reaping. With 0, tombstones are never
+    /// reaped.
     #[serde(default = "millis::<2_500>")]
     pub reap_after: Span,
-    /// The interval between the anti-entropy exchanges that a node starts. Each covers one partition and one other home.
+    /// The interval between the anti-entropy exchanges that a node starts. Each covers one partition and one
+    /// other home.
     #[serde(default = "millis::<100>")]
     pub anti_entropy_interval: Span,
-    /// Background work is throttled while the 99th percentile of request latency exceeds this. With `off`, it is never throttled.
+    /// Background work is throttled while the 99th percentile of request latency exceeds this. With `off`, it
+    /// is never throttled.
     #[serde(default)]
     pub background_latency_target: TargetSpec,
     /// The window over which that percentile is measured.
@@ -155,7 +166,8 @@ pub struct ClusterSpec {
     /// The maximum rate of background work, in records per second.
     #[serde(default = "count::<10_000>")]
     pub background_rate_max: u32,
-    /// While a node serves requests, background work pauses after each step for this multiple of the step's duration.
+    /// While a node serves requests, background work pauses after each step for this multiple of the step's
+    /// duration.
     #[serde(default, skip_serializing_if = "equals::<0>")]
     pub background_pause_factor: u32,
     /// Whether homes compare their partitions with each other.
@@ -175,7 +187,8 @@ impl ClusterSpec {
         cartwheel_toml::parse(&format!("nodes = {nodes}")).expect("all settings except `nodes` have defaults")
     }
 
-    /// Returns whether all homes of a key eventually reach the same state, which requires anti-entropy or read repair.
+    /// Returns whether all homes of a key eventually reach the same state, which requires anti-entropy or
+    /// read repair.
     pub fn converges(&self) -> bool {
         self.anti_entropy || self.read_repair
     }
@@ -207,7 +220,8 @@ fn enabled() -> bool {
     true
 }
 
-/// The `[listing]` section: clients periodically list the keys of each bucket, and then the buckets. They do so once more after the cluster has converged.
+/// The `[listing]` section: clients periodically list the keys of each bucket, and then the buckets. They do
+/// so once more after the cluster has converged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListingSpec {
@@ -227,9 +241,11 @@ pub struct DiskSpec {
     pub sync: Latency,
     /// If set, the disk is a single device that serves all operations one at a time.
     pub device: Option<DeviceSpec>,
-    /// The space that each update takes in the journal, in bytes. With the default of 8, a batch fits into one page.
+    /// The space that each update takes in the journal, in bytes. With the default of 8, a batch fits into
+    /// one page.
     pub update_bytes: u32,
-    /// The maximum size of an encoded record; larger updates fail. This and the following limits default to those of the real store, and cannot exceed them.
+    /// The maximum size of an encoded record; larger updates fail. This and the following limits default to
+    /// those of the real store, and cannot exceed them.
     pub record_bytes_max: u32,
     /// The maximum number of entries in a causal history or a data type's clock; larger updates fail.
     pub vector_entries_max: u32,

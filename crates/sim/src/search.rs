@@ -1,4 +1,5 @@
-//! Fuzzing and shrinking: running many scenarios to find failures, and reducing them until a person can understand them.
+//! Fuzzing and shrinking: running many scenarios to find failures, and reducing them until a person can
+//! understand them.
 
 pub mod corpus;
 pub mod fuzz;

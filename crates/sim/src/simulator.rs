@@ -1,8 +1,10 @@
 //! The simulator's event loop.
 //!
-//! Every run has two phases. In the fault phase, clients send requests and faults are injected, while oracles check the nodes' invariants. Then all faults end, and the cluster must converge within a time limit.
+//! Every run has two phases. In the fault phase, clients send requests and faults are injected, while oracles
+//! check the nodes' invariants. Then all faults end, and the cluster must converge within a time limit.
 //!
-//! [`Simulator`] is made of single-purpose components. Its own methods are the steps that span several of them: passing an input to a node, delivering a request, injecting a fault, or ending the run.
+//! [`Simulator`] is made of single-purpose components. Its own methods are the steps that span several of
+//! them: passing an input to a node, delivering a request, injecting a fault, or ending the run.
 
 pub(crate) mod agenda;
 pub(crate) mod clients;
@@ -49,16 +51,19 @@ use crate::node_index::NodeIndex;
 use crate::scenario::{DiskSpeeds, PlantedBug};
 
 impl Scenario {
-    /// Runs the simulation. The same scenario and seed produce the same report on every machine with the same build.
+    /// Runs the simulation. The same scenario and seed produce the same report on every machine with the same
+    /// build.
     pub fn run(&self, seed: u64) -> Report {
         self.run_observed(seed, Observers::default())
     }
 
-    /// Like [`Self::run`], but also calls the observers. A run [with a leader](Self::has_leader) produces no recording and no node steps.
+    /// Like [`Self::run`], but also calls the observers. A run [with a leader](Self::has_leader) produces no
+    /// recording and no node steps.
     ///
     /// # Panics
     ///
-    /// Panics if a scenario with a leader was modified to contain a planted bug, or anything that [`Self::parse`] rejects.
+    /// Panics if a scenario with a leader was modified to contain a planted bug, or anything that
+    /// [`Self::parse`] rejects.
     pub fn run_observed<'a>(&'a self, seed: u64, observers: Observers<'a>) -> Report {
         if self.has_leader() {
             return leader::simulate(self, seed, observers);
@@ -77,9 +82,12 @@ impl Scenario {
         (self.run_observed(seed, observers), recording)
     }
 
-    /// Like [`Self::run`], but also returns an explicit scenario, which lists every visit and fault with its time.
+    /// Like [`Self::run`], but also returns an explicit scenario, which lists every visit and fault with its
+    /// time.
     ///
-    /// When the explicit scenario runs, only the network, the disks and the nodes still use random numbers. The puts that preload the keys of a YCSB workload become ordinary visits, so they count in the client metrics.
+    /// When the explicit scenario runs, only the network, the disks and the nodes still use random numbers.
+    /// The puts that preload the keys of a YCSB workload become ordinary visits, so they count in the client
+    /// metrics.
     pub fn run_and_spell_out(&self, seed: u64) -> (Report, Self) {
         let mut explicit = None;
         let mut keep = |scenario: Self| explicit = Some(scenario.into_variant());

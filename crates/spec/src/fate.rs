@@ -1,6 +1,8 @@
 //! The rules that decide, for each write, whether a read must return it.
 //!
-//! Start at [`History::fates`]. Each rule is one method, stated in bold in its doc comment. A rule returns [`Fate::Live`] if it has no objection to a write, and the write gets the lowest fate that any rule gives it.
+//! Start at [`History::fates`]. Each rule is one method, stated in bold in its doc comment. A rule returns
+//! [`Fate::Live`] if it has no objection to a write, and the write gets the lowest fate that any rule gives
+//! it.
 
 use crate::{Action, Change, History, Id, Seen, Times, Write};
 
@@ -53,9 +55,11 @@ impl History {
 
     /// **A write removes only what its client had seen**, and that stays removed.
     ///
-    /// There are two exceptions, both of which require a concurrent change to a value that still contained the removed write:
+    /// There are two exceptions, both of which require a concurrent change to a value that still contained
+    /// the removed write:
     ///
-    /// - Increments and grow-only elements cannot be told apart once merged, so they can survive along with that change.
+    /// - Increments and grow-only elements cannot be told apart once merged, so they can survive along with
+    ///   that change.
     /// - A data type that expires forgets its removes.
     fn fate_by_remover(&self, id: Id, remover: &Remover<'_>) -> Fate {
         let write = &self.writes[id];
@@ -67,7 +71,8 @@ impl History {
         });
         let carries_write = |&other: &Id| other == id || self.writes[other].base.contains(id);
         let may_survive = can_be_carried && remover.concurrent_changes.iter().any(carries_write);
-        // A remove that reaches a node before the write it removes is stored in the value, and is lost if that value is deleted.
+        // A remove that reaches a node before the write it removes is stored in the value, and is lost if
+        // that value is deleted.
         let is_cancelled = !remover.write.base.contains(id)
             && remover.deletes.iter().any(|&delete| !self.writes[delete].seen.contains(id));
         Fate::of(false, may_survive || is_cancelled || !remover.write.is_certain)
@@ -80,7 +85,8 @@ impl History {
             let is_after = other == id || self.writes[other].base.contains(id);
             !is_before && !is_after && self.writes[other].change().is_some()
         };
-        // A delete is still remembered after later changes expire, but not after a plain value that replaced it expires.
+        // A delete is still remembered after later changes expire, but not after a plain value that replaced
+        // it expires.
         let forgets = |other: &Write| {
             other.has_expired(*now.end()) && (write.change().is_some() || other.action == Action::Put)
         };
@@ -113,7 +119,9 @@ impl History {
 
     /// **A plain value expires at its own time. A data type expires as a whole, when its last change does.**
     ///
-    /// A change therefore lives as long as any later change that was applied on top of it before it expired. Concurrent changes may each expire at their own time or with the last of them, depending on whether a node had merged them.
+    /// A change therefore lives as long as any later change that was applied on top of it before it expired.
+    /// Concurrent changes may each expire at their own time or with the last of them, depending on whether a
+    /// node had merged them.
     fn fates_by_expiry(&self, now: &Times) -> Vec<Fate> {
         let mut fates = vec![Fate::Live; self.writes.len()];
         if self.writes.iter().all(|write| write.expires.is_none()) {
@@ -156,7 +164,9 @@ impl History {
 
     /// **A request takes effect once, however often it is sent.**
     ///
-    /// Returns the fate of the request whose executions are `attempts`. If only some of them were removed, the request may or may not be returned. However, a numbered retry of a put supersedes its earlier attempts for as long as the key remembers that retry.
+    /// Returns the fate of the request whose executions are `attempts`. If only some of them were removed,
+    /// the request may or may not be returned. However, a numbered retry of a put supersedes its earlier
+    /// attempts for as long as the key remembers that retry.
     pub(crate) fn fate_of_request(&self, attempts: &[Id], fates: &[Fate]) -> Fate {
         let retries_of = |id: Id| {
             let is_later = move |retry: &&Id| self.writes[**retry].attempt > self.writes[id].attempt;
@@ -183,9 +193,12 @@ impl History {
     /// Returns whether the coordinator of `one` may forget the request ID before it learns of `other`.
     fn may_count_twice(&self, one: Id, other: Id) -> bool {
         let between = self.writes_between(one, other);
-        // Nodes remember a request ID for longer once they have a numbered attempt. A node with only the first attempt does not know to do so.
+        // Nodes remember a request ID for longer once they have a numbered attempt. A node with only the
+        // first attempt does not know to do so.
         let has_number = |id: Id| {
-            [one, other].iter().any(|&write| self.writes[write].attempt > 0 && self.writes[id].base.contains(write))
+            [one, other]
+                .iter()
+                .any(|&write| self.writes[write].attempt > 0 && self.writes[id].base.contains(write))
         };
         let is_kept_longer =
             self.is_retry_remembered(one, &between) || self.is_retry_remembered(other, &between);

@@ -1,10 +1,16 @@
 //! An executable specification of what one key must hold after any sequence of requests.
 //!
-//! The model has only requests, what each client had seen, and time. It has no replicas, version vectors or messages, so it stays valid when the implementation changes. Tests and the simulator compare the real system against it.
+//! The model has only requests, what each client had seen, and time. It has no replicas, version vectors or
+//! messages, so it stays valid when the implementation changes. Tests and the simulator compare the real
+//! system against it.
 //!
-//! A [`History`] lists the writes to a key. Each [`Write`] records when it happened and which earlier writes its client had *seen*, that is, read before writing. From that alone, the rules in `fate.rs` give each write a [`Fate`]: a read of all replicas must return it, must not return it, or may do either. [`History::check`], in `reading.rs`, compares those fates with an actual [`Reading`].
+//! A [`History`] lists the writes to a key. Each [`Write`] records when it happened and which earlier writes
+//! its client had *seen*, that is, read before writing. From that alone, the rules in `fate.rs` give each
+//! write a [`Fate`]: a read of all replicas must return it, must not return it, or may do either.
+//! [`History::check`], in `reading.rs`, compares those fates with an actual [`Reading`].
 //!
-//! A key holds either plain values, which puts store, or a data type (a CRDT such as a counter, set or map), which each [`Change`] updates in part. `docs/design/specification.md` summarizes the rules.
+//! A key holds either plain values, which puts store, or a data type (a CRDT such as a counter, set or map),
+//! which each [`Change`] updates in part. `docs/design/specification.md` summarizes the rules.
 //!
 //! ```
 //! use cartwheel_spec::{Action, History, Reading, Write};
@@ -73,7 +79,8 @@ pub enum Change {
     RemoveField,
 }
 
-/// One execution of a request. A retry that a node did not recognise as a duplicate is a second write with the same name.
+/// One execution of a request. A retry that a node did not recognise as a duplicate is a second write with
+/// the same name.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Write {
@@ -89,7 +96,9 @@ pub struct Write {
     pub expires: Option<Time>,
     /// The writes that the client had seen. Only these can be replaced or removed by this write.
     pub seen: Seen,
-    /// For a [`Change`], the writes reflected in the value that the node applied it to. This can differ from `seen`, because the node may be ahead of or behind the client. For a put or delete, the same as `seen`.
+    /// For a [`Change`], the writes reflected in the value that the node applied it to. This can differ from
+    /// `seen`, because the node may be ahead of or behind the client. For a put or delete, the same as
+    /// `seen`.
     pub base: Seen,
     /// Whether the write definitely took effect. `false` if its outcome is unknown.
     pub is_certain: bool,
@@ -136,7 +145,8 @@ impl Write {
 pub struct History {
     /// Ordered so that a write can have seen only those before it.
     writes: Vec<Write>,
-    /// Whether the bucket returns only the latest value instead of siblings (`last_write_wins` or `allow_mult = false`).
+    /// Whether the bucket returns only the latest value instead of siblings (`last_write_wins` or
+    /// `allow_mult = false`).
     pub has_one_value: bool,
     /// How many recent request IDs a counter remembers in order to recognise retries.
     pub names_remembered: usize,

@@ -1,8 +1,14 @@
-//! Online backups. A backup is a data directory in the state that a crash at that moment would have left, plus any commits that were not synced yet.
+//! Online backups. A backup is a data directory in the state that a crash at that moment would have left,
+//! plus any commits that were not synced yet.
 //!
-//! Records and indexes come from a single engine snapshot, so the copy is consistent. They are written in key order straight into the tables of a new engine, bypassing its journal and memory, which also keeps the copy compact. The files next to the engine are copied first, so that the copied boot file never claims more commits than the copied engine has.
+//! Records and indexes come from a single engine snapshot, so the copy is consistent. They are written in key
+//! order straight into the tables of a new engine, bypassing its journal and memory, which also keeps the
+//! copy compact. The files next to the engine are copied first, so that the copied boot file never claims
+//! more commits than the copied engine has.
 //!
-//! A backup must not use up the free space that writes need, so it fails, and deletes the partial copy, while its disk still has more free space than the store requires. It also fails soon after the store closes or fails, because it keeps the directory locked while it runs.
+//! A backup must not use up the free space that writes need, so it fails, and deletes the partial copy, while
+//! its disk still has more free space than the store requires. It also fails soon after the store closes or
+//! fails, because it keeps the directory locked while it runs.
 
 use std::fs;
 use std::io;

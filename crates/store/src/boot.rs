@@ -1,6 +1,9 @@
 //! The boot file: the boot count, and whether the store was stopped cleanly.
 //!
-//! The boot count has its own file, outside the engine. Dots are unique only if no count is ever reused, so it cannot depend on the engine, which loses its latest writes in a crash. A single atomic replacement of the file increments the count and clears the clean-stop marker. The file also records the number of durable commits, because the engine cannot tell by itself whether it has lost any.
+//! The boot count has its own file, outside the engine. Dots are unique only if no count is ever reused, so
+//! it cannot depend on the engine, which loses its latest writes in a crash. A single atomic replacement of
+//! the file increments the count and clears the clean-stop marker. The file also records the number of
+//! durable commits, because the engine cannot tell by itself whether it has lost any.
 
 use std::path::{Path, PathBuf};
 
@@ -64,7 +67,8 @@ impl BootFile {
         remove_file(&Self::path(dir))
     }
 
-    /// Returns the boot file for the next boot of `store`, whose engine has `commits` commits. `continuous_since` is carried over only after a clean stop of the same store.
+    /// Returns the boot file for the next boot of `store`, whose engine has `commits` commits.
+    /// `continuous_since` is carried over only after a clean stop of the same store.
     pub fn next_boot(found: Option<Self>, store: StoreId, commits: u64) -> Self {
         let number = found.map_or(0, |found| found.number) + 1;
         let continuous_since = match found {

@@ -1,4 +1,5 @@
-//! The race between the committer applying an update and the node cancelling it. Exactly one side wins, so each update completes once.
+//! The race between the committer applying an update and the node cancelling it. Exactly one side wins, so
+//! each update completes once.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;
@@ -18,14 +19,16 @@ struct State {
 }
 
 impl Cancellations {
-    /// Claims an update for the committer. Returns `true` if it was not cancelled, in which case the caller must complete it.
+    /// Claims an update for the committer. Returns `true` if it was not cancelled, in which case the caller
+    /// must complete it.
     pub fn take(&self, ticket: Ticket) -> bool {
         let mut state = lock(&self.0);
         state.last_taken = state.last_taken.max(Some(ticket));
         !state.cancelled.remove(&ticket)
     }
 
-    /// Cancels an update. Returns `true` if the committer will never apply it, in which case the caller must complete it.
+    /// Cancels an update. Returns `true` if the committer will never apply it, in which case the caller must
+    /// complete it.
     pub fn cancel(&self, ticket: Ticket) -> bool {
         let mut state = lock(&self.0);
         state.last_taken < Some(ticket) && state.cancelled.insert(ticket)

@@ -6,7 +6,8 @@
 //! | 4 | crc32c of the format byte and the payload, little-endian |
 //! | rest | payload: the state in protobuf ([`cartwheel_wire::encode_cluster`]) |
 //!
-//! The state includes the members, users and bucket types, so it is stored twice. If both files are lost and the store has records, the node fetches the state from its peers and does not trust the records.
+//! The state includes the members, users and bucket types, so it is stored twice. If both files are lost and
+//! the store has records, the node fetches the state from its peers and does not trust the records.
 
 use std::fs;
 use std::io;
@@ -38,14 +39,16 @@ fn read_file(path: PathBuf) -> Result<Option<Cluster>, OpenError> {
         Err(error) if is_unreadable(&error) => Vec::new(),
         Err(error) => return Err(OpenError::io("read", path)(error)),
     };
-    // A later format may use a different checksum. If this format's checksum matches, only the format byte is corrupt.
+    // A later format may use a different checksum. If this format's checksum matches, only the format byte is
+    // corrupt.
     if let Some(([found, crc @ ..], payload)) = bytes.split_first_chunk::<HEADER_BYTES>()
         && *found > FORMAT
         && u32::from_le_bytes(*crc) != checksum(payload)
     {
         return Err(OpenError::NewerFormat { path, found: (*found).into(), known: FORMAT.into() });
     }
-    let log = |reason: &String| tracing::error!(path = %path.display(), reason, "a cluster state file is damaged");
+    let log =
+        |reason: &String| tracing::error!(path = %path.display(), reason, "a cluster state file is damaged");
     Ok(decode(&bytes).inspect_err(log).ok())
 }
 
@@ -59,7 +62,8 @@ fn decode(bytes: &[u8]) -> Result<Cluster, String> {
     }
 }
 
-/// Returns whether a state is saved. Unlike [`read`], this fails if either file is damaged or only the copy exists.
+/// Returns whether a state is saved. Unlike [`read`], this fails if either file is damaged or only the copy
+/// exists.
 pub fn check(dir: &Path) -> Result<bool, OpenError> {
     let [first, copy] = FILES.map(|name| dir.join(name));
     for path in [&first, &copy] {
@@ -79,7 +83,8 @@ pub fn are_intact(dir: &Path) -> bool {
     first == copy && first.is_some_and(|bytes| decode(&bytes).is_ok())
 }
 
-/// Returns whether the first file is missing or either file fails its checksum. A missing or newer copy is not damage.
+/// Returns whether the first file is missing or either file fails its checksum. A missing or newer copy is
+/// not damage.
 pub fn has_damage(dir: &Path) -> bool {
     let [first, copy] = FILES.map(|name| fs::read(dir.join(name)).map(|bytes| decode(&bytes).is_ok()));
     !first.unwrap_or(false) || !copy.unwrap_or(true)

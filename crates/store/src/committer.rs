@@ -1,6 +1,8 @@
 //! Group commit. Updates for the next batch accumulate in the queue while a sync runs, so no timer is needed.
 //!
-//! Each batch is synced before the next is read. The stored records that a batch builds on are therefore durable, and a batch that changes nothing needs no sync. The one exception is a start on a full disk, where the last write may come from a process that was killed before it synced.
+//! Each batch is synced before the next is read. The stored records that a batch builds on are therefore
+//! durable, and a batch that changes nothing needs no sync. The one exception is a start on a full disk,
+//! where the last write may come from a process that was killed before it synced.
 
 mod batch;
 
@@ -22,7 +24,9 @@ use crate::handle::{Completions, failed_update};
 
 pub const BATCH_UPDATES_MAX: usize = 512;
 
-/// A batch is closed once the values of its updates reach this size. An update may also have to rewrite its entire record, even if it starts out as a delta, so once a batch's records reach this size, it only accepts more updates to those same records.
+/// A batch is closed once the values of its updates reach this size. An update may also have to rewrite its
+/// entire record, even if it starts out as a delta, so once a batch's records reach this size, it only
+/// accepts more updates to those same records.
 pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
 pub struct QueuedUpdate {
@@ -48,7 +52,8 @@ pub struct Committer {
 }
 
 struct UnsyncedCommit {
-    /// Whether the commit changed anything. If not, every record it read is already durable and no sync is needed.
+    /// Whether the commit changed anything. If not, every record it read is already durable and no sync is
+    /// needed.
     changed: bool,
     /// The last ticket waiting for the sync.
     through: Option<Ticket>,
@@ -63,7 +68,8 @@ impl Committer {
         !self.pending.is_empty()
     }
 
-    /// Commits one batch, taking leftover updates first, then `received`, then those in the queue. The next call must be to [`sync_if_due`](Self::sync_if_due).
+    /// Commits one batch, taking leftover updates first, then `received`, then those in the queue. The next
+    /// call must be to [`sync_if_due`](Self::sync_if_due).
     pub fn commit(&mut self, received: Vec<QueuedUpdate>, queue: &Receiver<Vec<QueuedUpdate>>) {
         assert!(self.unsynced.is_none(), "a batch must be synced before the next is read");
         self.pending.extend(received);
@@ -145,7 +151,8 @@ impl Committer {
     pub fn sync_if_due(&mut self) -> bool {
         let Some(UnsyncedCommit { changed, through }) = self.unsynced.take() else { return false };
         if changed && let Err(error) = self.engine.sync() {
-            // The OS may drop the unwritten pages and report success for the next sync, so retrying is unsafe.
+            // The OS may drop the unwritten pages and report success for the next sync, so retrying is
+            // unsafe.
             tracing::error!(%error, "a sync failed; the store refuses everything from now on");
             self.engine.fence();
             (self.completions)(vec![StorageCompletion::SyncFailed]);
@@ -163,7 +170,8 @@ impl Committer {
         (self.completions)(updates.iter().map(|update| failed_update(update.ticket)).collect());
     }
 
-    /// Fences the store after a failed commit. The next start may or may not find the commit, so it is reported like a failed sync: a rejection would promise that nothing was stored.
+    /// Fences the store after a failed commit. The next start may or may not find the commit, so it is
+    /// reported like a failed sync: a rejection would promise that nothing was stored.
     fn commit_failed(&self, mut applied: Vec<StorageCompletion>, error: &EngineError) {
         tracing::error!(%error, updates = applied.len(), "a commit failed; the store refuses everything from now on");
         if error.is_damage() {

@@ -1,8 +1,13 @@
 //! An LSM database with a few keyspaces, made up of a journal, recent writes in memory, and tables.
 //!
-//! A batch is written to the [journal](cartwheel_journal) and to memory, where readers see all of it or none. When either grows too large, both are frozen as one *generation*. Its writes are flushed to the tables of all keyspaces, and only then are its journal segments deleted. Generations are flushed completely and in order, so the last batch in a keyspace's tables determines which part of the journal that keyspace still needs.
+//! A batch is written to the [journal](cartwheel_journal) and to memory, where readers see all of it or none.
+//! When either grows too large, both are frozen as one *generation*. Its writes are flushed to the tables of
+//! all keyspaces, and only then are its journal segments deleted. Generations are flushed completely and in
+//! order, so the last batch in a keyspace's tables determines which part of the journal that keyspace still
+//! needs.
 //!
-//! The database directory contains the journal's files, one directory per keyspace, and the log of [removals].
+//! The database directory contains the journal's files, one directory per keyspace, and the log of
+//! [removals].
 
 mod background;
 mod batch;
@@ -80,7 +85,8 @@ impl Keyspace {
     }
 }
 
-/// Dropping a database leaves the same state as a crash: everything that is not in the tables is in the journal.
+/// Dropping a database leaves the same state as a crash: everything that is not in the tables is in the
+/// journal.
 pub struct Database {
     shared: Arc<DatabaseState>,
     /// The number of damaged files that were replaced when the database was opened.
@@ -127,7 +133,8 @@ impl Builder {
         Ok(Self { path: path.to_owned(), trees, slack: files.slack })
     }
 
-    /// Writes `entries`, which must be sorted by key, straight to the tables of an empty keyspace, bypassing the journal and memory.
+    /// Writes `entries`, which must be sorted by key, straight to the tables of an empty keyspace, bypassing
+    /// the journal and memory.
     pub fn add(
         &mut self,
         keyspace: Keyspace,
@@ -199,7 +206,9 @@ impl Database {
         &self.shared.disk_space
     }
 
-    /// Returns how many bytes backups and recordings must leave free on the disk, or 0 if there is no reserve. This is twice the threshold below which the store rejects updates, so that they never push it there.
+    /// Returns how many bytes backups and recordings must leave free on the disk, or 0 if there is no
+    /// reserve. This is twice the threshold below which the store rejects updates, so that they never push it
+    /// there.
     pub fn free_min(&self) -> u64 {
         match self.shared.disk_space.reserve() {
             0 => 0,
@@ -207,12 +216,14 @@ impl Database {
         }
     }
 
-    /// Caps the memory of a generation and the size of each table, so that tests with little data produce tables.
+    /// Caps the memory of a generation and the size of each table, so that tests with little data produce
+    /// tables.
     pub fn set_memory_max(&self, bytes: u64) {
         self.shared.memory_max.store(bytes, Ordering::Relaxed);
     }
 
-    /// Returns which updates the free space allows, after subtracting the reserve and what the tables will need. If space is short, starts reclaiming it from old values. The last batch must have been synced.
+    /// Returns which updates the free space allows, after subtracting the reserve and what the tables will
+    /// need. If space is short, starts reclaiming it from old values. The last batch must have been synced.
     pub fn allowed_updates(&self) -> AllowedUpdates {
         let allowed = self.shared.disk_space.allowed_updates(self.shared.pending_bytes());
         if allowed < AllowedUpdates::Everything {
@@ -221,10 +232,12 @@ impl Database {
         allowed
     }
 
-    /// Applies `batch` atomically. It is visible on return, and durable after [`sync`](Self::sync), which must be called before the next batch. On [`EngineError::NoRoom`], nothing has changed.
+    /// Applies `batch` atomically. It is visible on return, and durable after [`sync`](Self::sync), which
+    /// must be called before the next batch. On [`EngineError::NoRoom`], nothing has changed.
     pub fn commit(&self, mut batch: Batch) -> Result<(), EngineError> {
         if self.shared.is_memory_full() {
-            // Either there was too little free space to freeze this generation, or no batch has been written since it was replayed from the journal.
+            // Either there was too little free space to freeze this generation, or no batch has been written
+            // since it was replayed from the journal.
             self.shared.freeze_if_full()?;
             if self.shared.is_memory_full() {
                 return Err(EngineError::NoRoom);
@@ -261,7 +274,8 @@ impl Database {
         Ok(())
     }
 
-    /// Returns whether `batch` leaves enough of the reserve free. A single value with its index entries can exceed the reserve.
+    /// Returns whether `batch` leaves enough of the reserve free. A single value with its index entries can
+    /// exceed the reserve.
     fn has_room_for(&self, batch: &Batch) -> bool {
         let Some(needs) = batch.needs else { return true };
         let bytes = batch.disk_bytes();
@@ -302,7 +316,8 @@ impl Database {
         self.shared.wait_for_flush();
     }
 
-    /// Records that the caller has handled the losses, so that later starts do not report them. The sequence numbers of lost batches will be reused, so the removal log must stop referring to them.
+    /// Records that the caller has handled the losses, so that later starts do not report them. The sequence
+    /// numbers of lost batches will be reused, so the removal log must stop referring to them.
     pub fn acknowledge_losses(&self) -> Result<(), EngineError> {
         let last = lock(&self.shared.journal).last_sequence();
         let _pruning = lock(&self.shared.pruning);
@@ -310,7 +325,8 @@ impl Database {
         Ok(lock(&self.shared.journal).acknowledge_losses()?)
     }
 
-    /// Makes the removals of all synced batches durable in the removal log. Must be called before the node agrees to reap a tombstone, and before it saves a `fence`.
+    /// Makes the removals of all synced batches durable in the removal log. Must be called before the node
+    /// agrees to reap a tombstone, and before it saves a `fence`.
     pub fn secure_removals(&self, fence: u64) -> Result<(), EngineError> {
         self.shared.removals.secure(0, fence)
     }
@@ -325,11 +341,17 @@ impl Database {
         &'a self,
         tokens: &'a [Tokens],
     ) -> impl Iterator<Item = Result<Slice, EngineError>> + 'a {
-        let removals =
-            self.shared.removals.entries().filter(|removal| gaps::contains(tokens, gaps::token_of(&removal.key)));
+        let removals = self
+            .shared
+            .removals
+            .entries()
+            .filter(|removal| gaps::contains(tokens, gaps::token_of(&removal.key)));
         let uncovered = removals.map(|Removal { sequence, key }| {
             let view = self.shared.view().clone();
-            let recent = view.generations.iter().find_map(|generation| generation.read().latest(Keyspace::Records, &key));
+            let recent = view
+                .generations
+                .iter()
+                .find_map(|generation| generation.read().latest(Keyspace::Records, &key));
             let latest = match recent {
                 None => view.tables[Keyspace::Records as usize]
                     .latest(&key)?

@@ -1,8 +1,13 @@
 //! Free disk space accounting. While space is short, the store rejects updates before they reach the engine.
 //!
-//! Everything in the journal must eventually be written to tables, and merging tables rewrites them. The store computes the space that those writes need, and never uses it for new updates. The same goes for the reserve, which a start needs in order to increment the boot count.
+//! Everything in the journal must eventually be written to tables, and merging tables rewrites them. The
+//! store computes the space that those writes need, and never uses it for new updates. The same goes for the
+//! reserve, which a start needs in order to increment the boot count.
 //!
-//! Half of the reserve is available to anything that frees space: deletes, other updates without values, and the merges that drop old values. Otherwise, a disk filled with the store's own data would stay full. A tombstone can be larger than the value it replaces, so the last quarter of that half is off limits to deletes, and is kept for reaping their tombstones.
+//! Half of the reserve is available to anything that frees space: deletes, other updates without values, and
+//! the merges that drop old values. Otherwise, a disk filled with the store's own data would stay full. A
+//! tombstone can be larger than the value it replaces, so the last quarter of that half is off limits to
+//! deletes, and is kept for reaping their tombstones.
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -51,12 +56,14 @@ impl DiskSpace {
         self.reserve.load(Ordering::Relaxed)
     }
 
-    /// Returns whether there is space to write `bytes` for data that the store already has. Such writes may use half of the reserve.
+    /// Returns whether there is space to write `bytes` for data that the store already has. Such writes may
+    /// use half of the reserve.
     pub fn has_free(&self, bytes: u64) -> bool {
         !has_less_than((self.reserve() / 2).saturating_add(bytes), &self.dir)
     }
 
-    /// Returns whether a running flush or merge must stop. It started with enough space, but another program may have used that up since.
+    /// Returns whether a running flush or merge must stop. It started with enough space, but another program
+    /// may have used that up since.
     pub fn is_exhausted(&self) -> bool {
         has_less_than(self.reserve() / 4, &self.dir)
     }
@@ -70,12 +77,15 @@ impl DiskSpace {
         self.disk_bytes.load(Ordering::Relaxed)
     }
 
-    /// Returns which updates the free space allows, given `pending_bytes` still to be written for existing data. If the OS does not report the free space, all updates are allowed, and writes fail once the disk is full.
+    /// Returns which updates the free space allows, given `pending_bytes` still to be written for existing
+    /// data. If the OS does not report the free space, all updates are allowed, and writes fail once the disk
+    /// is full.
     pub fn allowed_updates(&self, pending_bytes: u64) -> AllowedUpdates {
         let reserve = self.reserve();
         let now = Instant::now();
         let needed = reserve.saturating_add(pending_bytes);
-        let is_ample = |(checked_at, free)| now - checked_at < AMPLE_SPAN && free > needed.saturating_add(AMPLE_BYTES);
+        let is_ample =
+            |(checked_at, free)| now - checked_at < AMPLE_SPAN && free > needed.saturating_add(AMPLE_BYTES);
         if lock(&self.last_check).is_some_and(is_ample) {
             return AllowedUpdates::Everything;
         }
@@ -111,7 +121,8 @@ impl AllowedUpdates {
     }
 }
 
-/// Returns whether the disk that holds `path` has fewer than `bytes` free, or `false` if the OS does not report it.
+/// Returns whether the disk that holds `path` has fewer than `bytes` free, or `false` if the OS does not
+/// report it.
 pub fn has_less_than(bytes: u64, path: &Path) -> bool {
     bytes > 0 && measure(path).is_some_and(|disk| disk.free < bytes)
 }

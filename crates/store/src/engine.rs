@@ -1,9 +1,13 @@
 //! The storage engine: five keyspaces in one [database](crate::database).
 //!
-//! - `records`: disk key (token, bucket type, bucket, key) -> encoded record. The keys of a partition form one range.
-//! - `hints`: the hint's target node (8 big-endian bytes) and disk key -> nothing. An index of `record.hints`.
-//! - `tombstones`: disk key -> nothing. An index of the records that have only tombstones, no hints, and no retention timestamp.
-//! - `index`: bucket type, bucket, index, term, key -> nothing ([`cartwheel_wire::encode_index_key`]). An index of each bucket's keys, and of the secondary index entries of their values.
+//! - `records`: disk key (token, bucket type, bucket, key) -> encoded record. The keys of a partition form
+//!   one range.
+//! - `hints`: the hint's target node (8 big-endian bytes) and disk key -> nothing. An index of
+//!   `record.hints`.
+//! - `tombstones`: disk key -> nothing. An index of the records that have only tombstones, no hints, and no
+//!   retention timestamp.
+//! - `index`: bucket type, bucket, index, term, key -> nothing ([`cartwheel_wire::encode_index_key`]). An
+//!   index of each bucket's keys, and of the secondary index entries of their values.
 //! - `meta`: the owner of the data, the commit count, and the state of the indexes.
 //!
 //! A record and its index entries change in the same batch, so the indexes are exact after any crash.
@@ -97,7 +101,8 @@ pub struct RecordChange {
     /// Whether the stored record is damaged, and the batch replaces it.
     pub is_damaged: bool,
     pub now: Option<Record>,
-    /// `now` in its on-disk encoding, or as a delta against `before`. Set once an update has changed the record.
+    /// `now` in its on-disk encoding, or as a delta against `before`. Set once an update has changed the
+    /// record.
     pub encoded: Option<Bytes>,
 }
 
@@ -112,7 +117,8 @@ impl RecordChange {
         value_bytes(&self.now) > value_bytes(&self.before)
     }
 
-    /// Estimates the bytes freed by a delete, a reap, a handoff or a much smaller value. Regular merges keep up with all other writes.
+    /// Estimates the bytes freed by a delete, a reap, a handoff or a much smaller value. Regular merges keep
+    /// up with all other writes.
     fn freed_bytes(&self) -> u64 {
         /// The size of a small record with its index entries.
         const RECORD_BYTES: u64 = 100;
@@ -152,7 +158,8 @@ pub fn exists(dir: &Path) -> Result<bool, OpenError> {
     }
 }
 
-/// Creates an engine atomically: after a crash, it is either complete or missing. `gaps` is given if it replaces a lost engine.
+/// Creates an engine atomically: after a crash, it is either complete or missing. `gaps` is given if it
+/// replaces a lost engine.
 pub fn create(dir: &Path, identity: &Identity, store: StoreId, gaps: Option<Gaps>) -> Result<(), OpenError> {
     let path = directory(dir);
     let temporary = new_directory(dir);
@@ -170,7 +177,8 @@ fn initialize(path: &Path, identity: &Identity, store: StoreId) -> Result<(), En
     Builder::new(path)?.finish()?.write(batch)
 }
 
-/// Makes `identity` and `store` the owner of the engine in `dir`, durably. No process may have the engine open.
+/// Makes `identity` and `store` the owner of the engine in `dir`, durably. No process may have the engine
+/// open.
 pub fn change_owner(dir: &Path, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
     let path = directory(dir);
     let write = || Database::open(&path)?.0.write(owner_entries(identity, store));
@@ -226,7 +234,8 @@ impl Engine {
         Ok((identity, StoreId(self.meta_number(STORE)?)))
     }
 
-    /// Durably writes the owner of a repaired store, along with the commit count, which can be missing if the journal has lost batches.
+    /// Durably writes the owner of a repaired store, along with the commit count, which can be missing if the
+    /// journal has lost batches.
     pub fn set_owner(&self, identity: &Identity, store: StoreId, is_repaired: bool) -> Result<(), OpenError> {
         let mut batch = owner_entries(identity, store);
         batch.insert(Keyspace::Meta, COMMITS, self.commits().to_be_bytes());
@@ -302,7 +311,8 @@ impl Engine {
         self.fenced.store(true, Ordering::SeqCst);
     }
 
-    /// Handles a failed read. On damage, the scrub locates the table while the store keeps serving other keys. If no scrub is running, the store fails immediately.
+    /// Handles a failed read. On damage, the scrub locates the table while the store keeps serving other
+    /// keys. If no scrub is running, the store fails immediately.
     pub fn read_failed(&self, error: &EngineError) -> StorageError {
         let is_gone = matches!(error, EngineError::Io(error) if error.kind() == io::ErrorKind::NotFound);
         if !error.is_damage() && !is_gone {
@@ -350,7 +360,8 @@ impl Engine {
         Ok(record)
     }
 
-    /// Reads a record for an update. Unlike [`read`](Self::read), this does not cache it, because the commit will cache the new record.
+    /// Reads a record for an update. Unlike [`read`](Self::read), this does not cache it, because the commit
+    /// will cache the new record.
     pub fn read_for_update(&self, key: &Key, disk_key: &[u8]) -> Result<Option<Record>, StorageError> {
         self.check_not_fenced()?;
         match self.recent.get(key) {
@@ -378,7 +389,8 @@ impl Engine {
         stored.map_err(|error| self.read_failed(&error))?.map(decode).transpose()
     }
 
-    /// Commits `changes` atomically. They are visible on return, and durable after the next [`sync`](Self::sync).
+    /// Commits `changes` atomically. They are visible on return, and durable after the next
+    /// [`sync`](Self::sync).
     pub fn commit(&self, changes: &RecordChanges) -> Result<(), EngineError> {
         // Most updates change a record and its entry in the index, and there are two entries in `meta`.
         let mut batch = Batch::with_capacity(2 * changes.len() + 2);
@@ -399,7 +411,8 @@ impl Engine {
             update_hints(&mut batch, disk_key, change);
         }
         if changes.values().any(|change| change.is_damaged) {
-            // The size of a damaged record is unknown, so the totals cannot be adjusted. The next start recounts the hints.
+            // The size of a damaged record is unknown, so the totals cannot be adjusted. The next start
+            // recounts the hints.
             batch.remove(Keyspace::Meta, HINT_TOTALS)
         } else {
             self.update_hint_totals(&mut batch, changes)?
@@ -416,14 +429,16 @@ impl Engine {
         self.commits.store(commits, Ordering::SeqCst);
         if let Some(trees) = self.trees.get() {
             trees.apply_commit(commits, changes.values());
-            // The hash of a damaged record is unknown and cannot be removed from its tree, so the tree must be rebuilt.
+            // The hash of a damaged record is unknown and cannot be removed from its tree, so the tree must
+            // be rebuilt.
             let damaged = changes.values().filter(|change| change.is_damaged);
             damaged.for_each(|change| trees.discard(change.key.token().partition(trees.partitions)));
         }
         Ok(())
     }
 
-    /// Removes the hints of a damaged record. Only the index still has their target nodes, so this scans all of it.
+    /// Removes the hints of a damaged record. Only the index still has their target nodes, so this scans all
+    /// of it.
     fn unindex_hints(&self, batch: &mut Batch, disk_key: &[u8]) -> Result<(), EngineError> {
         for entry in self.db.snapshot().iter(Keyspace::Hints) {
             let (hint, _) = entry?;
@@ -459,7 +474,8 @@ impl Engine {
     }
 
     pub fn tamper(&self, keyspace: &str, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
-        let keyspace = KEYSPACES.into_iter().find(|candidate| candidate.name() == keyspace).expect("a keyspace");
+        let keyspace =
+            KEYSPACES.into_iter().find(|candidate| candidate.name() == keyspace).expect("a keyspace");
         let entries = self.db.snapshot().iter(keyspace).map(|entry| entry.expect("readable"));
         let before: BTreeMap<_, _> = entries.map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
         let mut now = before.clone();
@@ -477,7 +493,8 @@ impl Engine {
     }
 }
 
-/// Returns whether the cluster state lists `store`. The core lists a repaired store only when it also records that the store has to fetch data.
+/// Returns whether the cluster state lists `store`. The core lists a repaired store only when it also records
+/// that the store has to fetch data.
 fn names_store(cluster: &Cluster, store: StoreId) -> bool {
     cluster.members.values().any(|member| member.boots.contains_key(&store))
 }
@@ -501,12 +518,14 @@ fn token_range(Token(first): Token, Token(last): Token) -> KeyRange {
     (Bound::Included(bytes(first)), end)
 }
 
-/// Copies an encoded record for callers that hold on to it, so that it does not keep an entire table block in memory.
+/// Copies an encoded record for callers that hold on to it, so that it does not keep an entire table block in
+/// memory.
 fn copy_encoded(encoded: &Slice) -> Bytes {
     Bytes::copy_from_slice(encoded)
 }
 
-/// Decodes a record and its key, for callers that drop them soon, since the values share a table block's memory. On failure, logs an error and returns `None`, as if the record did not exist.
+/// Decodes a record and its key, for callers that drop them soon, since the values share a table block's
+/// memory. On failure, logs an error and returns `None`, as if the record did not exist.
 fn decode_stored(disk_key: &[u8], encoded: Slice) -> Option<(Key, Record)> {
     let key = decode_key_or_log(disk_key)?;
     let record = decode_or_log(&key, disk_key, &encoded.into()).ok()?;
@@ -541,7 +560,8 @@ fn update_hints(batch: &mut Batch, disk_key: &[u8], change: &RecordChange) {
     }
 }
 
-/// Returns the key and siblings for an entry of the hint index. If either is unreadable, logs an error and returns `None`, so that the other hints can still be delivered.
+/// Returns the key and siblings for an entry of the hint index. If either is unreadable, logs an error and
+/// returns `None`, so that the other hints can still be delivered.
 fn decode_hint(home: NodeId, disk_key: &[u8], encoded: Option<Slice>) -> Option<(Key, Siblings)> {
     let key = decode_key(disk_key)
         .inspect_err(|error| tracing::error!(%home, %error, "skipped a hint for an unreadable key"))

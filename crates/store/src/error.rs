@@ -15,7 +15,8 @@ pub enum OpenError {
     NotADirectory { path: PathBuf },
     #[error("the data directory {} is in use by another process", path.display())]
     InUse { path: PathBuf },
-    /// The directory is not empty but has no identity file, so it is not a data directory, or is an incomplete one.
+    /// The directory is not empty but has no identity file, so it is not a data directory, or is an
+    /// incomplete one.
     #[error(
         "{} is not a Cartwheel data directory: expected an empty directory or one with an identity file, \
          found {found:?}",
@@ -28,7 +29,8 @@ pub enum OpenError {
     OtherNode { path: PathBuf, expected: String, found: String },
     #[error("{} has format {found}; this release supports {known}: it was written by a later release", path.display())]
     NewerFormat { path: PathBuf, found: u64, known: u64 },
-    /// Some of the engine's blocks are damaged. [`Store::rebuild`](crate::Store::rebuild) rebuilds it from everything that is readable.
+    /// Some of the engine's blocks are damaged. [`Store::rebuild`](crate::Store::rebuild) rebuilds it from
+    /// everything that is readable.
     #[error("the engine in {} has blocks that fail their checksums", path.display())]
     Blocks { path: PathBuf },
     #[error("{} is damaged: {reason}", path.display())]
@@ -42,13 +44,15 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    /// Returns whether the cause is a full or failing disk, in which case opening can be retried later with the same configuration.
+    /// Returns whether the cause is a full or failing disk, in which case opening can be retried later with
+    /// the same configuration.
     #[must_use]
     pub fn is_disk_problem(&self) -> bool {
         match self {
             Self::Io { path, source, .. } => is_disk_error(path, source),
             Self::Engine { path, source } => match &**source {
-                // The journal is opened after the tables, so the node has permission to use the directory, and the disk must be at fault.
+                // The journal is opened after the tables, so the node has permission to use the directory,
+                // and the disk must be at fault.
                 EngineError::NoRoom | EngineError::Journal(_) => true,
                 EngineError::Io(source) => is_disk_error(path, source),
                 EngineError::Damaged(_) => false,
@@ -62,7 +66,8 @@ impl OpenError {
         move |source| Self::Io { action, path, source }
     }
 
-    /// Converts an engine error. Damage becomes [`Self::Blocks`], because the engine can be [rebuilt](crate::Store::rebuild).
+    /// Converts an engine error. Damage becomes [`Self::Blocks`], because the engine can be
+    /// [rebuilt](crate::Store::rebuild).
     pub(crate) fn engine(path: impl Into<PathBuf>) -> impl FnOnce(EngineError) -> Self {
         let path = path.into();
         move |source| {
@@ -78,13 +83,15 @@ impl OpenError {
 
 fn is_disk_error(path: &Path, error: &io::Error) -> bool {
     match error.kind() {
-        // Linux often remounts a file system read-only after disk errors. But if the file does not exist, the configuration probably points at a directory that was never writable.
+        // Linux often remounts a file system read-only after disk errors. But if the file does not exist, the
+        // configuration probably points at a directory that was never writable.
         io::ErrorKind::ReadOnlyFilesystem => path.exists(),
         _ => is_disk_full(error) || is_unreadable(error),
     }
 }
 
-/// Why a store did not close cleanly. Everything that was reported as synced is still safe, and the next start is treated as following a crash.
+/// Why a store did not close cleanly. Everything that was reported as synced is still safe, and the next
+/// start is treated as following a crash.
 #[derive(Debug, Error)]
 pub enum CloseError {
     #[error("the store had failed: unsynced writes may be lost")]

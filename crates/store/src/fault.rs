@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::database::EngineError;
 
-/// Switches that let tests inject I/O errors. They are checked at run time, so that tests run the same code as a real node, which has no way to turn them on.
+/// Switches that let tests inject I/O errors. They are checked at run time, so that tests run the same code
+/// as a real node, which has no way to turn them on.
 #[derive(Clone, Debug, Default)]
 pub struct Faults {
     commit: Arc<AtomicBool>,

@@ -11,7 +11,9 @@ use crate::error::OpenError;
 /// The suffix of a file or directory that is being written.
 pub const TEMPORARY: &str = ".tmp";
 
-/// Linux error codes that have no `ErrorKind`. A disk that cannot read or write returns `EIO`, or `ENODATA` on a few file systems. A file system returns `EBADMSG` or `EUCLEAN` if its own structures are corrupt, such as a file's block list.
+/// Linux error codes that have no `ErrorKind`. A disk that cannot read or write returns `EIO`, or `ENODATA`
+/// on a few file systems. A file system returns `EBADMSG` or `EUCLEAN` if its own structures are corrupt,
+/// such as a file's block list.
 const UNREADABLE: [i32; 4] = [5, 61, 74, 117];
 
 /// The open flag that bypasses the page cache, on platforms that have one.
@@ -55,7 +57,8 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     sync_directory(parent_of(path))
 }
 
-/// Copies a file and syncs the copy's contents. Only the owner may read the copy, whatever the original's mode.
+/// Copies a file and syncs the copy's contents. Only the owner may read the copy, whatever the original's
+/// mode.
 pub fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     let mut original = File::open(from)?;
     let mut copy = File::options().write(true).create(true).truncate(true).mode(0o600).open(to)?;
@@ -69,7 +72,8 @@ pub fn rename(dir: &Path, from: &Path, to: &Path) -> Result<(), OpenError> {
     sync_directory(dir).map_err(OpenError::io("sync", dir))
 }
 
-/// Durably removes a file. It may already be missing, because an earlier removal that was interrupted by a crash still has to be made durable.
+/// Durably removes a file. It may already be missing, because an earlier removal that was interrupted by a
+/// crash still has to be made durable.
 pub fn remove_file(path: &Path) -> Result<(), OpenError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(OpenError::io("remove", path)(error)),

@@ -25,15 +25,19 @@ use crate::worker::{Job, Worker, WorkerState};
 
 pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;
 
-/// A running store. Each of its queues has a worker on its own thread, unless the caller drives the workers itself.
+/// A running store. Each of its queues has a worker on its own thread, unless the caller drives the workers
+/// itself.
 ///
-/// [`close`](Self::close) stops the store cleanly. Dropping the handle instead rejects all queued requests and waits for the threads, but leaves no clean-stop marker, so the next start is treated as following a crash.
+/// [`close`](Self::close) stops the store cleanly. Dropping the handle instead rejects all queued requests
+/// and waits for the threads, but leaves no clean-stop marker, so the next start is treated as following a
+/// crash.
 pub struct StoreHandle {
     queues: Option<Queues>,
     threads: Vec<JoinHandle<()>>,
     /// The workers, if the caller runs them step by step.
     stepped: Vec<Worker>,
-    /// Wakes a caller that runs the workers step by step. Called when a request is queued and when the queues are closed.
+    /// Wakes a caller that runs the workers step by step. Called when a request is queued and when the queues
+    /// are closed.
     wake: Option<Box<dyn Fn() + Send + Sync>>,
     completions: Completions,
     cancellations: Arc<Cancellations>,
@@ -41,7 +45,8 @@ pub struct StoreHandle {
     boot: BootFile,
 }
 
-/// A handle for reading statistics and making backups of a running store, bypassing the core. It does not keep the store open: once the store is closed, it returns only errors.
+/// A handle for reading statistics and making backups of a running store, bypassing the core. It does not
+/// keep the store open: once the store is closed, it returns only errors.
 #[derive(Clone)]
 pub struct Inspector(Weak<Engine>);
 
@@ -61,7 +66,9 @@ impl Inspector {
         self.0.upgrade()?.key_counts()
     }
 
-    /// Copies the store to the directory `to`, blocking until it is done. The directory must not exist, and its name must not end in `.partial`. The copy is a data directory in the state that a crash would leave.
+    /// Copies the store to the directory `to`, blocking until it is done. The directory must not exist, and
+    /// its name must not end in `.partial`. The copy is a data directory in the state that a crash would
+    /// leave.
     pub fn back_up(&self, to: &Path) -> Result<Backup, BackupError> {
         self.0.upgrade().ok_or(BackupError::Closed)?.back_up(to)
     }
@@ -71,12 +78,14 @@ impl Inspector {
         self.0.upgrade().map(|engine| (engine.db.usage(), engine.scrub.progress()))
     }
 
-    /// Starts a scrub and returns its number, or `None` if the store is closed. A store that is run step by step has no scrub thread.
+    /// Starts a scrub and returns its number, or `None` if the store is closed. A store that is run step by
+    /// step has no scrub thread.
     pub fn scrub(&self) -> Option<u64> {
         self.0.upgrade().map(|engine| engine.scrub.request())
     }
 
-    /// Starts a compaction, which drops all deleted and overwritten values. Returns its number, or `None` if the store is closed.
+    /// Starts a compaction, which drops all deleted and overwritten values. Returns its number, or `None` if
+    /// the store is closed.
     pub fn compact(&self) -> Option<u64> {
         self.0.upgrade().map(|engine| engine.db.request_compaction())
     }
@@ -94,9 +103,12 @@ struct Queues {
 }
 
 impl OpenedStore {
-    /// Starts the threads, for a ring of `partitions` partitions. The threads call `completions` with their results, possibly concurrently, and block until it returns, so it should do nothing but forward them to an unbounded queue.
+    /// Starts the threads, for a ring of `partitions` partitions. The threads call `completions` with their
+    /// results, possibly concurrently, and block until it returns, so it should do nothing but forward them
+    /// to an unbounded queue.
     ///
-    /// The Merkle trees are built in the background. Requests for a tree's hashes fail until it is complete, and can then be retried.
+    /// The Merkle trees are built in the background. Requests for a tree's hashes fail until it is complete,
+    /// and can then be retried.
     pub fn start(
         self,
         partitions: u32,
@@ -111,13 +123,16 @@ impl OpenedStore {
         handle.threads.push(thread::Builder::new().name("store-scrub".into()).spawn(scrub)?);
         for state in states {
             let thread = thread::Builder::new().name(state.name.into()).spawn(move || state.run())?;
-            // The handle is created first, so that if a thread fails to start, dropping the handle stops the earlier ones.
+            // The handle is created first, so that if a thread fails to start, dropping the handle stops the
+            // earlier ones.
             handle.threads.push(thread);
         }
         Ok(handle)
     }
 
-    /// Starts the store without threads. Unlike with [`start`](Self::start), the caller runs the workers step by step, and must do so at least whenever the store calls `wake`. `wake` is called from within [`StoreHandle::submit`], so it should only forward the notification.
+    /// Starts the store without threads. Unlike with [`start`](Self::start), the caller runs the workers step
+    /// by step, and must do so at least whenever the store calls `wake`. `wake` is called from within
+    /// [`StoreHandle::submit`], so it should only forward the notification.
     pub fn start_stepped(
         self,
         partitions: u32,
@@ -167,7 +182,8 @@ impl StoreHandle {
         (Self { queues, threads, stepped, wake: None, completions, cancellations, engine, boot }, states)
     }
 
-    /// Returns the completion of `request` if it is a read of a cached record, in which case it need not be submitted.
+    /// Returns the completion of `request` if it is a read of a cached record, in which case it need not be
+    /// submitted.
     pub fn read_cached(&self, StorageRequest { ticket, op }: &StorageRequest) -> Option<StorageCompletion> {
         let StorageOp::Read { key } = op else { return None };
         Some(StorageCompletion::Read { ticket: *ticket, result: Ok(self.engine.recent(key)?.siblings) })
@@ -178,7 +194,8 @@ impl StoreHandle {
         self.submit_all([request]);
     }
 
-    /// Queues several requests, handing all updates to the committer together so that they can share one sync.
+    /// Queues several requests, handing all updates to the committer together so that they can share one
+    /// sync.
     pub fn submit_all(&self, requests: impl IntoIterator<Item = StorageRequest>) {
         // The queues are closed only when the handle is gone.
         let Some(queues) = &self.queues else { return };
@@ -215,7 +232,8 @@ impl StoreHandle {
         }
     }
 
-    /// Fails a submitted update immediately, unless the committer has already taken it. This works even while the disk hangs.
+    /// Fails a submitted update immediately, unless the committer has already taken it. This works even while
+    /// the disk hangs.
     pub fn cancel(&self, ticket: Ticket) {
         if self.cancellations.cancel(ticket) {
             (self.completions)(vec![failed_update(ticket)]);
@@ -235,7 +253,8 @@ impl StoreHandle {
         Inspector(Arc::downgrade(&self.engine))
     }
 
-    /// Stops the store cleanly: executes the queued requests, syncs, and leaves a marker for the next start. No marker is left if the store has failed, now or earlier.
+    /// Stops the store cleanly: executes the queued requests, syncs, and leaves a marker for the next start.
+    /// No marker is left if the store has failed, now or earlier.
     pub fn close(mut self) -> Result<(), CloseError> {
         self.join()?;
         if self.engine.is_fenced() || self.engine.sync().is_err() {

@@ -1,4 +1,5 @@
-//! A node's on-disk storage. The store executes the core's storage requests with an embedded engine and group commit, on blocking threads and without an async runtime.
+//! A node's on-disk storage. The store executes the core's storage requests with an embedded engine and group
+//! commit, on blocking threads and without an async runtime.
 //!
 //! # The data directory
 //!
@@ -10,15 +11,24 @@
 //! | `cluster`, `cluster.copy` | the last cluster state that this node saved |
 //! | `engine/` | a journal, a removal log, and tables of the keyspaces `records`, `hints`, `tombstones`, `index`, `meta` |
 //!
-//! [`Store::open`] checks all of these, increments the boot count, and returns an [`OpenedStore`] with everything that the core's `Boot` needs. [`OpenedStore::start`] starts the threads; with [`OpenedStore::start_stepped`], the caller runs the workers itself. [`StoreHandle::submit`] accepts requests and never blocks. [`StoreHandle::close`] stops the store cleanly. If the handle is dropped instead, the next start is treated as following a crash.
+//! [`Store::open`] checks all of these, increments the boot count, and returns an [`OpenedStore`] with
+//! everything that the core's `Boot` needs. [`OpenedStore::start`] starts the threads; with
+//! [`OpenedStore::start_stepped`], the caller runs the workers itself. [`StoreHandle::submit`] accepts
+//! requests and never blocks. [`StoreHandle::close`] stops the store cleanly. If the handle is dropped
+//! instead, the next start is treated as following a crash.
 //!
 //! # The contract of `cartwheel_core::storage`
 //!
-//! 1. *Order*: A single committer thread applies updates in submission order. It commits a batch, making it visible to readers, before it delivers the completions.
-//! 2. *One completion*: Each request goes through one queue to one thread, which completes it. The exceptions complete on the caller's thread: [reads of cached records](StoreHandle::read_cached), [cancelled](StoreHandle::cancel) updates, and requests whose worker has died.
-//! 3. *Synced*: The committer syncs once per batch, after committing it and before starting the next. `Synced` carries the batch's last ticket.
+//! 1. *Order*: A single committer thread applies updates in submission order. It commits a batch, making it
+//!    visible to readers, before it delivers the completions.
+//! 2. *One completion*: Each request goes through one queue to one thread, which completes it. The exceptions
+//!    complete on the caller's thread: [reads of cached records](StoreHandle::read_cached),
+//!    [cancelled](StoreHandle::cancel) updates, and requests whose worker has died.
+//! 3. *Synced*: The committer syncs once per batch, after committing it and before starting the next.
+//!    `Synced` carries the batch's last ticket.
 //! 4. *Fence*: After a failed sync or commit, the store rejects all requests until the directory is reopened.
-//! 5. *Limits*: The core limits the number of queued requests with `storage_inflight_max`. [`BATCH_UPDATES_MAX`] and [`BATCH_BYTES_MAX`] limit the size of a batch.
+//! 5. *Limits*: The core limits the number of queued requests with `storage_inflight_max`.
+//!    [`BATCH_UPDATES_MAX`] and [`BATCH_BYTES_MAX`] limit the size of a batch.
 
 mod backup;
 mod boot;

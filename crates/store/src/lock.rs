@@ -19,12 +19,15 @@ pub struct DirectoryLock {
 }
 
 impl DirectoryLock {
-    /// Locks `dir`, waiting briefly if it is already locked. Some processes hold the lock only for a moment: a killed process keeps it until the OS has cleaned up, and a newly spawned child shares its parent's lock at first.
+    /// Locks `dir`, waiting briefly if it is already locked. Some processes hold the lock only for a moment:
+    /// a killed process keeps it until the OS has cleaned up, and a newly spawned child shares its parent's
+    /// lock at first.
     pub fn acquire(dir: &Path) -> Result<Self, OpenError> {
         Self::acquire_within(dir, LOCK_TIMEOUT)
     }
 
-    /// Fails if a running node is using `dir`, and could change its files under a reader. Works on a read-only disk.
+    /// Fails if a running node is using `dir`, and could change its files under a reader. Works on a
+    /// read-only disk.
     pub fn check_unused(dir: &Path) -> Result<(), OpenError> {
         let Ok(file) = File::open(dir.join(LOCK_FILE)) else { return Ok(()) };
         let end = Instant::now() + LOCK_TIMEOUT;
@@ -77,7 +80,8 @@ mod tests {
         let dir = parent.path().join("data");
         fs::create_dir(&dir).expect("created");
         let old = DirectoryLock::acquire(&dir).expect("the directory is not locked");
-        // The new directory is locked before it is renamed, because the waiting thread could otherwise legitimately take it.
+        // The new directory is locked before it is renamed, because the waiting thread could otherwise
+        // legitimately take it.
         let next = parent.path().join("next");
         fs::create_dir(&next).expect("created");
         let _new = DirectoryLock::acquire(&next).expect("the new directory is not locked");

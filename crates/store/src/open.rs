@@ -52,14 +52,17 @@ pub struct OpenedStore {
 }
 
 impl Store {
-    /// Opens the data directory `dir` for `identity`, creating it if it is missing or empty. On error, nothing else has changed.
+    /// Opens the data directory `dir` for `identity`, creating it if it is missing or empty. On error,
+    /// nothing else has changed.
     ///
-    /// A directory that has lost data (its engine, its boot file, or durable commits) gets a new store ID, and a warning is logged. On start, the store tells the core which partitions are affected.
+    /// A directory that has lost data (its engine, its boot file, or durable commits) gets a new store ID,
+    /// and a warning is logged. On start, the store tells the core which partitions are affected.
     pub fn open(dir: &Path, identity: &Identity) -> Result<OpenedStore, OpenError> {
         Self::open_indexed(dir, identity, Indexing::default())
     }
 
-    /// Like [`open`](Self::open), but with secondary indexes. The index is rebuilt if it is missing or was built by a different indexer.
+    /// Like [`open`](Self::open), but with secondary indexes. The index is rebuilt if it is missing or was
+    /// built by a different indexer.
     pub fn open_indexed(
         dir: &Path,
         identity: &Identity,
@@ -110,9 +113,12 @@ impl Store {
         Ok(Identity::read(dir)?.map(|(owner, _)| owner))
     }
 
-    /// Quarantines the data directory `dir` by renaming it, so that the next start begins with an empty one, and returns the new path. A symlink or mount point has to stay in place, so its contents are moved to a subdirectory such as `old-1` instead.
+    /// Quarantines the data directory `dir` by renaming it, so that the next start begins with an empty one,
+    /// and returns the new path. A symlink or mount point has to stay in place, so its contents are moved to
+    /// a subdirectory such as `old-1` instead.
     ///
-    /// Waits until the directory is released, because a backup can briefly keep a closed store open. The engine accesses its files by path, so the old engine would otherwise modify the files of the new one.
+    /// Waits until the directory is released, because a backup can briefly keep a closed store open. The
+    /// engine accesses its files by path, so the old engine would otherwise modify the files of the new one.
     pub fn set_aside(dir: &Path) -> io::Result<PathBuf> {
         Self::set_aside_within(dir, SET_ASIDE_TIMEOUT)
     }
@@ -125,7 +131,8 @@ impl Store {
             return Ok(aside);
         }
         let mut names = data_files(dir)?;
-        // Without the engine but with the identity file, what remains is treated as a store that has lost its data.
+        // Without the engine but with the identity file, what remains is treated as a store that has lost its
+        // data.
         names.sort_by_key(|name| (name != "engine", name == "identity"));
         let aside = file_system::first_free(|number| dir.join(format!("{OLD_PREFIX}{number}")));
         create_durably(&aside)?;
@@ -135,7 +142,9 @@ impl Store {
 }
 
 impl OpenedStore {
-    /// Reserves `bytes` of free disk space. Below that, the store rejects updates without applying them, though it still accepts deletes while at least 5/8 of `bytes` is free. The default, 0, disables the check.
+    /// Reserves `bytes` of free disk space. Below that, the store rejects updates without applying them,
+    /// though it still accepts deletes while at least 5/8 of `bytes` is free. The default, 0, disables the
+    /// check.
     pub fn keep_free(&self, bytes: u64) {
         self.engine.db.disk_space().keep_free(bytes);
     }
@@ -145,7 +154,8 @@ impl OpenedStore {
         self.engine.scrub.configure(settings);
     }
 
-    /// Adds the number of damaged files that the store has found, and will find, to `total`, which can outlive the store.
+    /// Adds the number of damaged files that the store has found, and will find, to `total`, which can
+    /// outlive the store.
     pub fn count_damage_in(&self, total: Arc<AtomicU64>) {
         let found = std::mem::replace(&mut *lock(&self.engine.damages), total);
         self.engine.count_damage(found.load(Ordering::Relaxed));
@@ -157,7 +167,8 @@ impl OpenedStore {
         self.engine.tamper(keyspace, change);
     }
 
-    /// Caps the memory for new writes and the size of each table at `bytes`, so that a test with little data produces many tables.
+    /// Caps the memory for new writes and the size of each table at `bytes`, so that a test with little data
+    /// produces many tables.
     #[doc(hidden)]
     pub fn set_memory_max(&self, bytes: u64) {
         self.engine.db.set_memory_max(bytes);
@@ -169,7 +180,8 @@ impl OpenedStore {
     }
 }
 
-/// Locks `dir`, completes an interrupted rebuild, checks that the data belongs to `identity`, and upgrades it. Returns the lock, and the store ID if the identity file is readable.
+/// Locks `dir`, completes an interrupted rebuild, checks that the data belongs to `identity`, and upgrades
+/// it. Returns the lock, and the store ID if the identity file is readable.
 pub fn take_over(dir: &Path, identity: &Identity) -> Result<(DirectoryLock, Option<StoreId>), OpenError> {
     let lock = DirectoryLock::acquire(dir)?;
     rebuild::complete_interrupted(dir)?;
@@ -204,7 +216,8 @@ fn create_durably(dir: &Path) -> io::Result<()> {
     sync_directory(parent)
 }
 
-/// Creates `dir` if it is missing. Rejects a non-empty directory that has neither an identity file nor an engine.
+/// Creates `dir` if it is missing. Rejects a non-empty directory that has neither an identity file nor an
+/// engine.
 fn prepare(dir: &Path) -> Result<(), OpenError> {
     if dir.exists() && !dir.is_dir() {
         return Err(OpenError::NotADirectory { path: dir.to_owned() });
@@ -222,7 +235,8 @@ fn prepare(dir: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Lists `dir`, except for what an empty data directory may contain: leftovers from a first start that crashed, quarantined data, and a mount point's `lost+found`.
+/// Lists `dir`, except for what an empty data directory may contain: leftovers from a first start that
+/// crashed, quarantined data, and a mount point's `lost+found`.
 pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
     let is_ignored = |name: &str| {
         [LOCK_FILE, &format!("identity{TEMPORARY}"), "lost+found"].contains(&name)
@@ -233,7 +247,9 @@ pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
     Ok(names)
 }
 
-/// Creates an empty engine. The identity file is written first, so that the directory is marked as Cartwheel's even if a crash interrupts the remaining steps. `knows_cluster` implies that the node had an engine before.
+/// Creates an empty engine. The identity file is written first, so that the directory is marked as
+/// Cartwheel's even if a crash interrupts the remaining steps. `knows_cluster` implies that the node had an
+/// engine before.
 fn create(dir: &Path, identity: &Identity, knows_cluster: bool) -> Result<StoreId, OpenError> {
     let store = StoreId(getrandom::u64()?);
     if knows_cluster {
@@ -247,7 +263,8 @@ fn create(dir: &Path, identity: &Identity, knows_cluster: bool) -> Result<StoreI
     Ok(store)
 }
 
-/// Records the fence of `cluster` in the removal log, and replaces a missing or damaged copy of the state. Neither is essential, so a full disk does not prevent the store from opening.
+/// Records the fence of `cluster` in the removal log, and replaces a missing or damaged copy of the state.
+/// Neither is essential, so a full disk does not prevent the store from opening.
 fn adopt_cluster(engine: &Engine, cluster: &Cluster) {
     let dir = engine.data_directory();
     *lock(&engine.saved_cluster) = Some(Arc::new(cluster.clone()));

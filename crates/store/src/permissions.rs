@@ -1,4 +1,5 @@
-//! Directories that other users of the machine cannot access. A node's data includes client values and password hashes.
+//! Directories that other users of the machine cannot access. A node's data includes client values and
+//! password hashes.
 
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
@@ -7,12 +8,14 @@ use std::path::Path;
 
 const PRIVATE: u32 = 0o700;
 
-/// Creates `dir` and any missing parents, accessible only to the current user. Existing directories keep their mode.
+/// Creates `dir` and any missing parents, accessible only to the current user. Existing directories keep
+/// their mode.
 pub fn create_private_directory(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(PRIVATE).create(dir)
 }
 
-/// Revokes other users' access to `dir`, if the current user owns it. A failure is only logged, because the node can start regardless.
+/// Revokes other users' access to `dir`, if the current user owns it. A failure is only logged, because the
+/// node can start regardless.
 pub(crate) fn restrict_access(dir: &Path) {
     let path = dir.display();
     match make_private(dir) {

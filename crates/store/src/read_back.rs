@@ -1,4 +1,6 @@
-//! Merging the records of a quarantined directory into a stopped node's store. They keep their vector clocks, so they never overwrite anything newer. Anti-entropy and handoff then carry them to the other primary replicas.
+//! Merging the records of a quarantined directory into a stopped node's store. They keep their vector clocks,
+//! so they never overwrite anything newer. Anti-entropy and handoff then carry them to the other primary
+//! replicas.
 
 use std::path::Path;
 
@@ -29,7 +31,8 @@ pub enum Novelty {
     Known,
     /// The store has the key, but lacks a version.
     NewVersion,
-    /// The store does not have the key: it was lost, it was deleted and reaped, or this node is not one of its primary replicas.
+    /// The store does not have the key: it was lost, it was deleted and reaped, or this node is not one of
+    /// its primary replicas.
     NewKey,
 }
 
@@ -48,7 +51,9 @@ pub enum ReadBackError {
 }
 
 impl OpenedStore {
-    /// Merges the records that `takes` accepts from the data directory or engine `old`, which is not modified. `policy` returns the policy of a key's bucket. Stops the store, and returns the number of unreadable records and ranges.
+    /// Merges the records that `takes` accepts from the data directory or engine `old`, which is not
+    /// modified. `policy` returns the policy of a key's bucket. Stops the store, and returns the number of
+    /// unreadable records and ranges.
     pub fn read_back(
         self,
         old: &Path,
@@ -114,7 +119,8 @@ impl Store {
         for entry in remains.records() {
             let (disk_key, _, encoded) = entry?;
             let mut held = Siblings::default();
-            while let Some(entry) = own.next_if(|next| !next.as_ref().is_ok_and(|(key, ..)| *key > disk_key)) {
+            while let Some(entry) = own.next_if(|next| !next.as_ref().is_ok_and(|(key, ..)| *key > disk_key))
+            {
                 let (own_key, _, encoded) = entry?;
                 if own_key == disk_key
                     && let Some((_, siblings)) = decode(&own_key, encoded)

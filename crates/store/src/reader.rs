@@ -1,4 +1,5 @@
-//! Execution of all requests other than updates. Each request sees all earlier commits. The committer completes an update only after committing it, so a read submitted after that completion sees the update.
+//! Execution of all requests other than updates. Each request sees all earlier commits. The committer
+//! completes an update only after committing it, so a read submitted after that completion sees the update.
 
 use std::sync::mpsc::Receiver;
 
@@ -7,7 +8,8 @@ use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
 use crate::engine::Engine;
 use crate::handle::{Completions, failed_update};
 
-/// The most completions to deliver together. It is small, so that a cached read does not wait for many disk reads.
+/// The most completions to deliver together. It is small, so that a cached read does not wait for many disk
+/// reads.
 const COMPLETIONS_MAX: usize = 16;
 
 /// Executes `first` and the requests queued after it, up to a limit, and delivers their completions.

@@ -1,6 +1,7 @@
 //! Rebuilding an engine whose record tables cannot be opened, by copying everything readable to a new engine.
 //!
-//! There is no way to tell which keys a lost table held, so the entire store is treated as a gap, and the next start [repairs](crate::repair) it. The damaged engine is kept for inspection.
+//! There is no way to tell which keys a lost table held, so the entire store is treated as a gap, and the
+//! next start [repairs](crate::repair) it. The damaged engine is kept for inspection.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +22,10 @@ pub struct RebuildReport {
 }
 
 impl Store {
-    /// Replaces a damaged engine ([`OpenError::Blocks`]) in the data directory `dir` with a new one that contains everything still readable. No process may have the directory open. The next [`open`](Self::open) treats the directory as having lost data. On error, the damaged engine is still in place.
+    /// Replaces a damaged engine ([`OpenError::Blocks`]) in the data directory `dir` with a new one that
+    /// contains everything still readable. No process may have the directory open. The next
+    /// [`open`](Self::open) treats the directory as having lost data. On error, the damaged engine is still
+    /// in place.
     pub fn rebuild(dir: &Path, identity: &Identity) -> Result<RebuildReport, OpenError> {
         let (_lock, _) = take_over(dir, identity)?;
         let (records, gaps) = make_copy(dir)?;
@@ -36,7 +40,9 @@ fn copy_directory(dir: &Path) -> PathBuf {
     dir.join("engine.salvaged")
 }
 
-/// Recovers from a rebuild that was interrupted by a crash. If the damaged engine has already been quarantined, the copy is installed. Otherwise the copy is removed, because the damaged engine may receive new writes, and the next rebuild will copy it again.
+/// Recovers from a rebuild that was interrupted by a crash. If the damaged engine has already been
+/// quarantined, the copy is installed. Otherwise the copy is removed, because the damaged engine may receive
+/// new writes, and the next rebuild will copy it again.
 pub fn complete_interrupted(dir: &Path) -> Result<(), OpenError> {
     let copy = copy_directory(dir);
     match (copy.exists(), engine::exists(dir)?) {
@@ -77,7 +83,8 @@ fn install_copy(dir: &Path) -> Result<(), OpenError> {
     rename(dir, &copy_directory(dir), &engine::directory(dir))
 }
 
-/// Copies the records and the removal log to a new engine at `to`, and returns the number of records. The repair recreates everything else.
+/// Copies the records and the removal log to a new engine at `to`, and returns the number of records. The
+/// repair recreates everything else.
 fn copy(remains: &Remains, from: &Path, to: &Path) -> Result<u64, EngineError> {
     let mut fresh = Builder::new(to)?;
     let mut copied = 0;

@@ -1,4 +1,5 @@
-//! The local part of repairing a store that has lost data. Afterwards the store has a new ID, and tells the core which ranges may be missing records. Every step can be repeated after a crash.
+//! The local part of repairing a store that has lost data. Afterwards the store has a new ID, and tells the
+//! core which ranges may be missing records. Every step can be repeated after a crash.
 
 use cartwheel_core::id::StoreId;
 use cartwheel_core::membership::Cluster;
@@ -9,7 +10,8 @@ use crate::engine::Engine;
 use crate::error::OpenError;
 use crate::identity::Identity;
 
-/// The files next to the engine that the repair checks it against. A field is `None` if its file is missing or damaged.
+/// The files next to the engine that the repair checks it against. A field is `None` if its file is missing
+/// or damaged.
 pub struct Witnesses<'a> {
     pub store: Option<StoreId>,
     pub boot: Option<BootFile>,
@@ -29,7 +31,8 @@ pub fn check_and_repair(
         identity.check_owner(owner, engine.path())?;
     }
     let gaps = match Gaps::read(engine.path()).filter(|gaps| !gaps.is_repaired) {
-        // Without the boot file, there is no way to tell whether the engine has lost more than it has recorded.
+        // Without the boot file, there is no way to tell whether the engine has lost more than it has
+        // recorded.
         Some(gaps) if witnesses.boot.is_some() => gaps,
         Some(_) => Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?,
         None => {
@@ -50,7 +53,8 @@ pub fn check_and_repair(
     let gaps = Gaps { may_hold_reaped: gaps.may_hold_reaped || !is_covered, ..gaps };
     gaps.write(engine.path()).map_err(failed())?;
     let store = StoreId(getrandom::u64()?);
-    // If the first start crashed, there was nothing to lose, and later starts must not mistake this one for a repair.
+    // If the first start crashed, there was nothing to lose, and later starts must not mistake this one for a
+    // repair.
     let is_first_start = witnesses.boot.is_none() && witnesses.cluster.is_none() && engine.commits() == 0;
     engine.set_owner(identity, store, !is_first_start)?;
     let uncovered = engine.remove_uncovered(&gaps.tokens).map_err(failed())?;
@@ -76,7 +80,8 @@ pub fn check_and_repair(
     Ok(store)
 }
 
-/// Returns why the directory is not in the state that `store` left it in, and whether it may hold reaped values regardless of its removal log.
+/// Returns why the directory is not in the state that `store` left it in, and whether it may hold reaped
+/// values regardless of its removal log.
 fn find_loss(engine: &Engine, store: StoreId, witnesses: &Witnesses) -> Option<(&'static str, bool)> {
     match witnesses.boot {
         _ if witnesses.store.is_some_and(|named| named != store) => {

@@ -45,7 +45,9 @@ impl RestoreError {
 }
 
 impl Store {
-    /// Copies a backup to the data directory `dir`, which must be missing or empty, and makes `identity` its owner. If the backup belongs to another identity, the copy gets a new store ID. `change` modifies the cluster state in the copy.
+    /// Copies a backup to the data directory `dir`, which must be missing or empty, and makes `identity` its
+    /// owner. If the backup belongs to another identity, the copy gets a new store ID. `change` modifies the
+    /// cluster state in the copy.
     pub fn restore(
         backup: &Path,
         dir: &Path,
@@ -61,7 +63,8 @@ impl Store {
                 Err(_) => RestoreError::InUse { path: dir.to_owned() },
             });
         }
-        // An existing directory may be a symlink or mount point, so the copy is made inside it. A node refuses to start there until the identity file, which is moved last, is in place.
+        // An existing directory may be a symlink or mount point, so the copy is made inside it. A node
+        // refuses to start there until the identity file, which is moved last, is in place.
         let is_inside = dir.is_dir();
         let partial = if is_inside { dir.join(PARTIAL) } else { with_suffix(dir, ".partial") };
         let failed = |source| RestoreError::Io { path: partial.clone(), source };
@@ -93,7 +96,8 @@ fn check_copy(copy: &Path, owner: &Identity, store: StoreId) -> Result<(), OpenE
     Store::verify(copy, |_| ()).map(drop)
 }
 
-/// Makes `identity` the owner of the data in `dir`, with a new store ID. No process may have the directory open.
+/// Makes `identity` the owner of the data in `dir`, with a new store ID. No process may have the directory
+/// open.
 fn change_owner(dir: &Path, identity: &Identity) -> Result<(), OpenError> {
     let store = StoreId(getrandom::u64()?);
     engine::change_owner(dir, identity, store)?;

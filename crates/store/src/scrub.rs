@@ -1,6 +1,9 @@
-//! The scrub, which periodically reads all of the store's files so that damage is repaired while the other replicas are still good.
+//! The scrub, which periodically reads all of the store's files so that damage is repaired while the other
+//! replicas are still good.
 //!
-//! Small files are rewritten immediately. Tables are repaired when the store is opened, so the scrub marks them as suspect and then fails the store. A read that hits damage also starts a scrub, and the store keeps serving other keys while the scrub locates the table.
+//! Small files are rewritten immediately. Tables are repaired when the store is opened, so the scrub marks
+//! them as suspect and then fails the store. A read that hits damage also starts a scrub, and the store keeps
+//! serving other keys while the scrub locates the table.
 
 mod position;
 
@@ -18,11 +21,13 @@ use crate::handle::Completions;
 use crate::identity::Identity;
 use crate::sync::lock;
 
-/// The pause before the first scrub. It starts short and doubles after each scrub, so that even a node that restarts often gets scrubbed.
+/// The pause before the first scrub. It starts short and doubles after each scrub, so that even a node that
+/// restarts often gets scrubbed.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 /// A pause is at least this many times as long as a scrub, unless the interval is shorter.
 const PAUSE_FACTOR: u32 = 4;
-/// After a pause this long, a scrub first flushes the journal to tables, so that no write stays unchecked for long.
+/// After a pause this long, a scrub first flushes the journal to tables, so that no write stays unchecked for
+/// long.
 const JOURNAL_PAUSE: Duration = Duration::from_mins(10);
 /// A scrub saves its position this often, and when the store is closed.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -37,7 +42,8 @@ pub struct ScrubSettings {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubProgress {
-    /// The number of the last scrub to start (and, below, to finish), counting from 1 since the store was opened.
+    /// The number of the last scrub to start (and, below, to finish), counting from 1 since the store was
+    /// opened.
     pub begun: u64,
     pub ended: u64,
     /// The bytes that the latest scrub has read so far, out of `bytes` in total.
@@ -154,7 +160,8 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
     }
 }
 
-/// Returns the names of the damaged tables, or `None` if the scrub was interrupted. Resumes at `from`, unless the scrub was requested.
+/// Returns the names of the damaged tables, or `None` if the scrub was interrupted. Resumes at `from`, unless
+/// the scrub was requested.
 fn scrub_once(
     engine: &Engine,
     boot: &BootFile,

@@ -1,6 +1,8 @@
-//! Small text files that are replaced atomically. They consist of `name = value` lines, followed by a checksum of everything before it.
+//! Small text files that are replaced atomically. They consist of `name = value` lines, followed by a
+//! checksum of everything before it.
 //!
-//! The checksum guards against bit rot and manual edits. A changed digit in the boot count, for example, must not go undetected.
+//! The checksum guards against bit rot and manual edits. A changed digit in the boot count, for example, must
+//! not go undetected.
 
 use std::fmt::Write;
 use std::fs;
@@ -10,7 +12,8 @@ use std::path::{Path, PathBuf};
 use crate::error::OpenError;
 use crate::file_system::{is_unreadable, replace};
 
-/// The data directory format that this release writes, and the newest that it can read. Format 1 uses fjall as its engine, and format 2 has no deltas in its journal (see [`upgrade`](crate::upgrade)).
+/// The data directory format that this release writes, and the newest that it can read. Format 1 uses fjall
+/// as its engine, and format 2 has no deltas in its journal (see [`upgrade`](crate::upgrade)).
 pub const FORMAT: u64 = 3;
 
 const CHECKSUM: &str = "crc32c = ";
@@ -75,7 +78,8 @@ impl StateFile {
         OpenError::Damaged { path: self.path.clone(), reason }
     }
 
-    /// Returns whether only the format number is corrupt, that is, whether the checksum matches one of the known formats.
+    /// Returns whether only the format number is corrupt, that is, whether the checksum matches one of the
+    /// known formats.
     fn has_damaged_format(&self, found: u64) -> bool {
         (1..=FORMAT).any(|known| {
             let text = self.text.replacen(&format!("format = {found}"), &format!("format = {known}"), 1);

@@ -1,8 +1,12 @@
 //! The Merkle trees of the stored records, one per partition.
 //!
-//! The trees live only in memory and are updated by every commit, so a crash cannot leave a tree out of step with its records. After a start, the [`TreeBuilder`](crate::engine::TreeBuilder) builds them while the store serves requests. The store never returns a hash from an incomplete tree, because a wrong hash is worse than none.
+//! The trees live only in memory and are updated by every commit, so a crash cannot leave a tree out of step
+//! with its records. After a start, the [`TreeBuilder`](crate::engine::TreeBuilder) builds them while the
+//! store serves requests. The store never returns a hash from an incomplete tree, because a wrong hash is
+//! worse than none.
 //!
-//! The builder reads a snapshot, and later commits update the tree while it is still reading. This works because changes to a tree commute. The snapshot includes its commit count, so no commit is applied twice.
+//! The builder reads a snapshot, and later commits update the tree while it is still reading. This works
+//! because changes to a tree commute. The snapshot includes its commit count, so no commit is applied twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -106,13 +110,15 @@ impl Trees {
         missing.range(from..).chain(missing).next().copied()
     }
 
-    /// Starts building the tree of `partition`. `take_snapshot` returns the snapshot to build it from, and that snapshot's commit count.
+    /// Starts building the tree of `partition`. `take_snapshot` returns the snapshot to build it from, and
+    /// that snapshot's commit count.
     pub fn begin<S, E>(
         &self,
         partition: Partition,
         take_snapshot: impl FnOnce() -> Result<(S, u64), E>,
     ) -> Result<S, E> {
-        // A commit updates the trees after it has become visible in the database. The lock makes it wait, so that a commit that is not in the snapshot finds the new tree instead of being missed.
+        // A commit updates the trees after it has become visible in the database. The lock makes it wait, so
+        // that a commit that is not in the snapshot finds the new tree instead of being missed.
         let mut state = lock(&self.state);
         let (snapshot, snapshot_commits) = take_snapshot()?;
         let tree = Tree { hashes: MerkleTree::default(), snapshot_commits, counts: KeyCounts::default() };
@@ -120,7 +126,8 @@ impl Trees {
         Ok(snapshot)
     }
 
-    /// Adds a record from the snapshot to its tree. Returns `false` if the tree has been discarded in the meantime.
+    /// Adds a record from the snapshot to its tree. Returns `false` if the tree has been discarded in the
+    /// meantime.
     pub fn add(&self, key: &Key, siblings: &Siblings) -> bool {
         let mut state = lock(&self.state);
         let tree = state.trees.get_mut(&key.token().partition(self.partitions));

@@ -1,6 +1,11 @@
-//! Upgrading a data directory to the current format, on the first start of a release that supports both. A format 2 engine is also a valid format 3 engine, so that upgrade only changes the identity file, which locks out earlier releases.
+//! Upgrading a data directory to the current format, on the first start of a release that supports both. A
+//! format 2 engine is also a valid format 3 engine, so that upgrade only changes the identity file, which
+//! locks out earlier releases.
 //!
-//! From format 1, the upgrade creates the new engine next to the old one, which stays untouched until the new one has replaced it. After a crash at any point, the next start repeats some of the work, and nothing is lost. The upgrade needs enough free space for the contents of the old engine's journal. The two engines share their tables.
+//! From format 1, the upgrade creates the new engine next to the old one, which stays untouched until the new
+//! one has replaced it. After a crash at any point, the next start repeats some of the work, and nothing is
+//! lost. The upgrade needs enough free space for the contents of the old engine's journal. The two engines
+//! share their tables.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,7 +37,8 @@ const STEPS: [Step; 5] = [
     Upgrade::remove_old_engine,
 ];
 
-/// Upgrades the data directory `dir` of `identity`, if it has an earlier format. No other process may have the directory open.
+/// Upgrades the data directory `dir` of `identity`, if it has an earlier format. No other process may have
+/// the directory open.
 pub fn upgrade(dir: &Path, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
     let upgrade = Upgrade { dir: dir.to_owned(), identity: identity.clone(), store };
     upgrade.handle_interrupted()?;
@@ -79,7 +85,8 @@ impl Upgrade {
         sync_directory(&self.dir).map_err(OpenError::io("sync", &self.dir))
     }
 
-    /// Writes the new format to the identity file, which older releases read first. Otherwise they would mistake the engine for a missing or damaged one.
+    /// Writes the new format to the identity file, which older releases read first. Otherwise they would
+    /// mistake the engine for a missing or damaged one.
     fn refuse_older_releases(&self) -> Result<(), OpenError> {
         self.identity.write(&self.dir, self.store)
     }
@@ -92,7 +99,8 @@ impl Upgrade {
         rename(&self.dir, &engine::new_directory(&self.dir), &engine::directory(&self.dir))
     }
 
-    /// Removes the old engine. A failure is only logged, because the leftovers are harmless and the next start tries again.
+    /// Removes the old engine. A failure is only logged, because the leftovers are harmless and the next
+    /// start tries again.
     fn remove_old_engine(&self) -> Result<(), OpenError> {
         let old_engine = self.old_engine();
         if let Err(error) = fs::remove_dir_all(&old_engine) {

@@ -19,15 +19,18 @@ pub struct VerifiedBackup {
     pub records: Option<u64>,
     /// The number of records that were already damaged when the backup was made.
     pub damaged_records: u64,
-    /// Whether the backup has a cluster state. A node that has never heard from its cluster has none, and therefore no users or bucket types.
+    /// Whether the backup has a cluster state. A node that has never heard from its cluster has none, and
+    /// therefore no users or bucket types.
     pub has_cluster_state: bool,
 }
 
 impl Store {
-    /// Reads all of `backup` without modifying it. `progress` is called with the number of records read so far.
+    /// Reads all of `backup` without modifying it. `progress` is called with the number of records read so
+    /// far.
     pub fn verify(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
         DirectoryLock::check_unused(backup)?;
-        let missing = |name: &str| OpenError::Damaged { path: backup.join(name), reason: "it is missing".into() };
+        let missing =
+            |name: &str| OpenError::Damaged { path: backup.join(name), reason: "it is missing".into() };
         let (owner, _) = Identity::read(backup)?.ok_or_else(|| missing("identity"))?;
         BootFile::read(backup)?.ok_or_else(|| missing("boot"))?;
         let has_cluster_state = cluster_file::check(backup)?;

@@ -1,6 +1,8 @@
 //! The workers of a store. Either each has its own thread, or the caller runs all of them step by step.
 //!
-//! The two modes differ only in how they wait, so a simulated machine, which has no threads, runs the same committer as a real node. If the caller runs the workers, the store notifies it whenever a request is queued.
+//! The two modes differ only in how they wait, so a simulated machine, which has no threads, runs the same
+//! committer as a real node. If the caller runs the workers, the store notifies it whenever a request is
+//! queued.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -41,7 +43,8 @@ impl WorkerState {
     pub fn run(mut self) {
         let work = AssertUnwindSafe(|| while self.step(IdlePolicy::Wait) != Step::Ended {});
         if let Err(panic) = catch_unwind(work) {
-            // A panic is a bug, and leaves requests without a completion, so the other threads must stop too and the core must be told.
+            // A panic is a bug, and leaves requests without a completion, so the other threads must stop too
+            // and the core must be told.
             self.engine.fence();
             (self.completions)(vec![StorageCompletion::SyncFailed]);
             resume_unwind(panic);
@@ -79,7 +82,8 @@ impl WorkerState {
     }
 }
 
-/// Continues building the Merkle trees, and returns `true` if there may be more to do. Returns `false` after a failure, so that the thread does not retry until the next request.
+/// Continues building the Merkle trees, and returns `true` if there may be more to do. Returns `false` after
+/// a failure, so that the thread does not retry until the next request.
 fn build_trees(builder: &mut TreeBuilder, engine: &Engine, completions: &Completions) -> bool {
     let result = builder.step(engine, TREE_RECORDS_PER_STEP);
     if result.is_err() && engine.is_damaged() && engine.is_fenced() {
@@ -116,7 +120,8 @@ impl Step {
     }
 }
 
-/// A worker that the caller runs step by step, with any delay between steps. See [`OpenedStore::start_stepped`](crate::OpenedStore::start_stepped).
+/// A worker that the caller runs step by step, with any delay between steps. See
+/// [`OpenedStore::start_stepped`](crate::OpenedStore::start_stepped).
 #[derive(Clone)]
 pub struct Worker(Arc<Mutex<Option<WorkerState>>>);
 

@@ -1,6 +1,9 @@
 //! Cooperative yielding, so that long background work gives way to the threads that serve clients.
 //!
-//! When all CPUs are busy, a thread that wakes up has to wait several milliseconds for the running thread's time slice to end. A request wakes several threads on each node, and these waits add up, so flushes, merges and scans yield much more often than that. A lower priority would not shorten a time slice, and could starve this work.
+//! When all CPUs are busy, a thread that wakes up has to wait several milliseconds for the running thread's
+//! time slice to end. A request wakes several threads on each node, and these waits add up, so flushes,
+//! merges and scans yield much more often than that. A lower priority would not shorten a time slice, and
+//! could starve this work.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,7 +17,9 @@ pub fn yielding<I: IntoIterator>(items: I) -> impl Iterator<Item = I::Item> {
     items.into_iter().inspect(move |_| turns.yield_if_due())
 }
 
-/// Decides when a piece of work yields. After waiting for other threads, it runs for at least as long before yielding again, so even on a machine that is always busy it takes at most twice as long as it otherwise would.
+/// Decides when a piece of work yields. After waiting for other threads, it runs for at least as long before
+/// yielding again, so even on a machine that is always busy it takes at most twice as long as it otherwise
+/// would.
 #[derive(Clone, Default)]
 pub struct Turns {
     /// The end of the current turn, or `None` if the work has not started.
@@ -42,7 +47,8 @@ impl Turns {
 mod tests {
     use super::*;
 
-    /// Simulates 100 ms of work in steps of 10 µs, where each yield takes `wait`. Returns the number of yields.
+    /// Simulates 100 ms of work in steps of 10 µs, where each yield takes `wait`. Returns the number of
+    /// yields.
     fn offers(wait: Duration) -> u32 {
         let mut turns = Turns::default();
         let mut now = Instant::now();

@@ -1,4 +1,5 @@
-/// The name of the column with the run number. Numbers start at 0, and all shards of a sweep use the same numbering.
+/// The name of the column with the run number. Numbers start at 0, and all shards of a sweep use the same
+/// numbering.
 pub const RUN: &str = "run";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +26,8 @@ pub struct Frame {
     pub metadata: Metadata,
 }
 
-/// Names and values that describe how the table was made. The list is empty if the file format cannot store them.
+/// Names and values that describe how the table was made. The list is empty if the file format cannot store
+/// them.
 pub type Metadata = Vec<(String, String)>;
 
 impl Column {

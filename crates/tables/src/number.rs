@@ -39,17 +39,22 @@ impl NumberError {
     pub fn problem(self, allowed: &str) -> String {
         match self {
             Self::NoNumber => format!("allowed: {allowed}"),
-            Self::Ambiguous => "the separator could mark decimals or thousands, and no other number shows which; save the \
+            Self::Ambiguous => {
+                "the separator could mark decimals or thousands, and no other number shows which; save the \
                                 file with commas between cells, decimal points, and no thousands separators"
-                .into(),
-            Self::OtherNotation => "other numbers use a different decimal mark; allowed: either points or commas".into(),
+                    .into()
+            }
+            Self::OtherNotation => {
+                "other numbers use a different decimal mark; allowed: either points or commas".into()
+            }
             Self::Rounded => "a spreadsheet has rounded it; allowed: the number with all its digits".into(),
         }
     }
 }
 
 impl Notation {
-    /// Returns the notation if `text` is a valid number in only one of them, like `0,5` or `1,200.5`. A unit may follow the number.
+    /// Returns the notation if `text` is a valid number in only one of them, like `0,5` or `1,200.5`. A unit
+    /// may follow the number.
     pub(crate) fn shown_by(text: &str) -> Option<Self> {
         let (number, _) = split_unit(text);
         match (Decimal::parse(number, '.'), Decimal::parse(number, ',')) {
@@ -104,7 +109,8 @@ impl Decimal {
         let are_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         let has_thousands = || {
             let mut groups = whole.split([',', '.', '\'', '\u{2019}', ' ', '\u{a0}', '\u{202f}']);
-            let is_first = |group: &str| (1..=3).contains(&group.len()) && are_digits(group) && !group.starts_with('0');
+            let is_first =
+                |group: &str| (1..=3).contains(&group.len()) && are_digits(group) && !group.starts_with('0');
             groups.next().is_some_and(is_first) && groups.all(|group| group.len() == 3 && are_digits(group))
         };
         if whole.len() + decimals.len() == 0

@@ -1,4 +1,5 @@
-//! Parquet files. All written columns are nullable and Snappy-compressed, and table metadata is stored as the file's key-value metadata.
+//! Parquet files. All written columns are nullable and Snappy-compressed, and table metadata is stored as the
+//! file's key-value metadata.
 
 mod arrow_schema;
 mod column;

@@ -11,7 +11,8 @@ use crate::number::{EXACT_FLOAT_MAX, Notation, NumberError, split_unit};
 use crate::rows::excerpt;
 use crate::{Rows, Value};
 
-/// The simulator reorders rows that are up to this many rows late, so the earliest time is within this many rows of the start.
+/// The simulator reorders rows that are up to this many rows late, so the earliest time is within this many
+/// rows of the start.
 const DISORDER_ROWS_MAX: usize = 10_000;
 
 /// The simulator's limit, also checked here because the first rows are all kept in memory.
@@ -173,9 +174,9 @@ fn key(rows: &Rows, column: usize) -> Result<String, &'static str> {
         Value::Text(text) if rows.is_csv() && text.trim_matches(' ').len() != text.len() => {
             Err("the spaces around it may or may not be part of the key; allowed: a key without them")
         }
-        Value::Text(text) if rows.is_csv() && is_rounded(text) => Err(
-            "a spreadsheet has rounded it; allowed: the key with all its digits, from a text column",
-        ),
+        Value::Text(text) if rows.is_csv() && is_rounded(text) => {
+            Err("a spreadsheet has rounded it; allowed: the key with all its digits, from a text column")
+        }
         Value::Text(text) if !text.is_empty() => Ok(text.to_owned()),
         Value::Int(number) => Ok(number.to_string()),
         Value::Float(number) if number.fract() == 0.0 && number.abs() < EXACT_FLOAT_MAX => {

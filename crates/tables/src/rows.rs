@@ -49,7 +49,8 @@ enum Source {
 }
 
 impl Rows {
-    /// Opens a file. For CSV, the header is whichever of the first rows has the most names that `is_expected` accepts.
+    /// Opens a file. For CSV, the header is whichever of the first rows has the most names that `is_expected`
+    /// accepts.
     pub fn open(path: &Path, is_expected: fn(&str) -> bool) -> Result<Self, String> {
         let source = Source::open(path, is_expected);
         let source = source.map_err(|error| format!("{}: cannot read it: {error}", path.display()))?;
@@ -148,7 +149,8 @@ impl Source {
         let mut start = Vec::new();
         file.by_ref().take(4).read_to_end(&mut start)?;
         file.rewind()?;
-        let has_extension = |name| path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(name));
+        let has_extension =
+            |name| path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(name));
         match &start[..] {
             b"PK\x03\x04" | b"\xd0\xcf\x11\xe0" if !has_extension("zip") => {
                 Err("it is a spreadsheet workbook; save the sheet as \"CSV UTF-8\"".into())

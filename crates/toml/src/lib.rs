@@ -12,7 +12,8 @@ use self::source::{Source, ValueError};
 pub enum Mistake {
     /// The file is not valid TOML. Lines are numbered from 1.
     Syntax { line: usize, message: String },
-    /// A value has the wrong type, or a key is missing or unknown. The path looks like `fault[1].crash.node`, and is empty if the error concerns the whole file.
+    /// A value has the wrong type, or a key is missing or unknown. The path looks like `fault[1].crash.node`,
+    /// and is empty if the error concerns the whole file.
     Value { path: String, message: String },
 }
 
@@ -20,14 +21,16 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
     deserialize(document(text)?)
 }
 
-/// Conditional defaults: if a file has the key at path `given`, the entries of `keys` (TOML text) are added to the table at path `table` unless already set.
+/// Conditional defaults: if a file has the key at path `given`, the entries of `keys` (TOML text) are added
+/// to the table at path `table` unless already set.
 pub struct Defaults {
     pub given: &'static str,
     pub table: &'static str,
     pub keys: &'static str,
 }
 
-/// Deserializes one file into two types. `B` gets the `(section, key)` pairs in `paths`, and `A` gets everything else.
+/// Deserializes one file into two types. `B` gets the `(section, key)` pairs in `paths`, and `A` gets
+/// everything else.
 pub fn parse_split<A: DeserializeOwned, B: DeserializeOwned>(
     text: &str,
     paths: &[(&str, &str)],

@@ -1,6 +1,8 @@
 //! A serde deserializer for a parsed document that tracks the path of each error.
 //!
-//! The `toml` crate has several deserializer types, and every scenario and settings type is monomorphized for each of them, which would take a quarter of the compile time of `crates/sim`. This module uses one type for all values.
+//! The `toml` crate has several deserializer types, and every scenario and settings type is monomorphized for
+//! each of them, which would take a quarter of the compile time of `crates/sim`. This module uses one type
+//! for all values.
 
 use std::borrow::Cow;
 use std::fmt::{self, Display};

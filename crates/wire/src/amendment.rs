@@ -1,4 +1,6 @@
-//! *Deltas*: messages, inputs and records whose large sets and maps are encoded as [differences](Difference) from values that the reader already has. A reader gets exactly what the writer had, or an error. The protobuf schema and some type names call a delta an "amendment".
+//! *Deltas*: messages, inputs and records whose large sets and maps are encoded as [differences](Difference)
+//! from values that the reader already has. A reader gets exactly what the writer had, or an error. The
+//! protobuf schema and some type names call a delta an "amendment".
 
 mod record;
 mod stream;
@@ -56,7 +58,8 @@ fn with_large_values(state: &Siblings, values: &[(Dot, Arc<DataType>)]) -> Sibli
 }
 
 fn encode_difference(value: &DataType, base: &DataType) -> Option<large_value::Form> {
-    let difference = value.difference_from(base).filter(|difference| difference.removed.len() <= DEFERRED_REMOVALS_MAX)?;
+    let difference =
+        value.difference_from(base).filter(|difference| difference.removed.len() <= DEFERRED_REMOVALS_MAX)?;
     Some(large_value::Form::Difference((&difference).into()))
 }
 

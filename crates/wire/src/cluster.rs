@@ -9,7 +9,8 @@ use crate::proto;
 ///
 /// # Errors
 ///
-/// Fails if the state exceeds one of the [`limits`](crate::limits), since it could not be decoded and peers would reject it.
+/// Fails if the state exceeds one of the [`limits`](crate::limits), since it could not be decoded and peers
+/// would reject it.
 pub fn encode_cluster(cluster: &Cluster) -> Result<Vec<u8>, DecodeError> {
     let bytes = proto::Cluster::from(cluster).encode_to_vec();
     // Decoding the result checks the limits, so they need not be repeated here.

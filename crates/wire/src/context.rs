@@ -1,4 +1,5 @@
-//! The context that clients receive with an object and send back with a put. In HTTP, it is the base64-encoded `X-Riak-Vclock` header. The format is:
+//! The context that clients receive with an object and send back with a put. In HTTP, it is the
+//! base64-encoded `X-Riak-Vclock` header. The format is:
 //!
 //! | bytes | content |
 //! |---|---|
@@ -6,7 +7,9 @@
 //! | 4 | crc32c of the format byte and the body, little-endian |
 //! | rest | body: the version vector and the time of its latest write; in protobuf (1), or [packed] by store (2) |
 //!
-//! The checksum guards against accidents such as truncated headers or typos. Those are dangerous, because a context that covers too much makes a put overwrite versions that its writer never saw. It does not protect against a malicious client.
+//! The checksum guards against accidents such as truncated headers or typos. Those are dangerous, because a
+//! context that covers too much makes a put overwrite versions that its writer never saw. It does not protect
+//! against a malicious client.
 
 mod bits;
 mod packed;
@@ -64,7 +67,9 @@ fn with_header(format: u8, body: &[u8]) -> Bytes {
 
 /// # Errors
 ///
-/// Fails if `bytes` is truncated, corrupt, too long or in an unknown format, or if the context covers a write that cannot exist because its counter exceeds [`Dot::COUNTER_MAX`](cartwheel_core::version::Dot::COUNTER_MAX).
+/// Fails if `bytes` is truncated, corrupt, too long or in an unknown format, or if the context covers a write
+/// that cannot exist because its counter exceeds
+/// [`Dot::COUNTER_MAX`](cartwheel_core::version::Dot::COUNTER_MAX).
 pub fn decode_context(bytes: &[u8]) -> Result<Context, DecodeError> {
     check_limit("bytes of a context", bytes.len(), CONTEXT_BYTES_MAX)?;
     if let Some(&found) = bytes.first()

@@ -1,4 +1,5 @@
-//! Conversions between the core's types and the messages in [`proto`](crate::proto). `From` encodes, and `TryFrom` decodes and validates. Each module corresponds to the .proto file of the same name.
+//! Conversions between the core's types and the messages in [`proto`](crate::proto). `From` encodes, and
+//! `TryFrom` decodes and validates. Each module corresponds to the .proto file of the same name.
 //!
 //! Conversions list all fields of a struct, so that the compiler points out where a new field must be added.
 
@@ -63,7 +64,8 @@ fn decode_list<P, T, L: FromIterator<T>, const MAX: usize>(
     checked_items(what, list)?.into_iter().map(decode).collect()
 }
 
-/// Converts a number to the core's narrower type, rejecting it if it does not fit. Protobuf has no types below 32 bits.
+/// Converts a number to the core's narrower type, rejecting it if it does not fit. Protobuf has no types
+/// below 32 bits.
 fn narrow<P: Copy + Into<u64>, T: TryFrom<P>>(field: &'static str, number: P) -> Result<T> {
     T::try_from(number).map_err(|_| out_of_range(field, number))
 }

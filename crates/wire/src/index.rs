@@ -1,6 +1,9 @@
-//! The disk keys of index entries: the bucket type, bucket, index, term and key, each escaped and terminated as in [`encode_key`](crate::encode_key).
+//! The disk keys of index entries: the bucket type, bucket, index, term and key, each escaped and terminated
+//! as in [`encode_key`](crate::encode_key).
 //!
-//! The entries of a bucket therefore form a contiguous range, as do those of each index. Within an index, entries are sorted by term and then by key. Each key also has an entry that records its existence, with an empty index name and an empty term.
+//! The entries of a bucket therefore form a contiguous range, as do those of each index. Within an index,
+//! entries are sorted by term and then by key. Each key also has an entry that records its existence, with an
+//! empty index name and an empty term.
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::Key;
@@ -9,7 +12,8 @@ use crate::error::DecodeError;
 use crate::key::{decode_parts, put_part};
 use crate::limits::{DISK_KEY_BYTES_MAX, TERM_BYTES_MAX};
 
-/// Encodes an entry of the index `field`. The entry that records a key's existence has an empty `field` and `term`.
+/// Encodes an entry of the index `field`. The entry that records a key's existence has an empty `field` and
+/// `term`.
 pub fn encode_index_key(key: &Key, field: &[u8], term: &[u8]) -> Bytes {
     index_prefix(&[key.bucket_type(), key.bucket(), field, term, key.key()])
 }
@@ -28,7 +32,8 @@ pub fn decode_index_key(bytes: &[u8]) -> Result<[Vec<u8>; 5], DecodeError> {
     decode_parts(bytes)
 }
 
-/// Returns whether the store can hold this index entry. Client APIs reject longer entries, because the storage engine would too.
+/// Returns whether the store can hold this index entry. Client APIs reject longer entries, because the
+/// storage engine would too.
 pub fn index_key_fits(key: &Key, field: &[u8], term: &[u8]) -> bool {
     let escaped = |part: &[u8]| part.len() + part.iter().filter(|byte| **byte == 0).count() + 2;
     let parts = [key.bucket_type(), key.bucket(), field, term, key.key()];

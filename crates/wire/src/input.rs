@@ -1,4 +1,6 @@
-//! The encoding of a node's inputs and startup data for the flight recorder. Unlike peer messages, these bytes come from the node's own disk and are protected by a checksum, so invalid bytes are rejected but list lengths are not limited.
+//! The encoding of a node's inputs and startup data for the flight recorder. Unlike peer messages, these
+//! bytes come from the node's own disk and are protected by a checksum, so invalid bytes are rejected but
+//! list lengths are not limited.
 
 use bytes::Bytes;
 use cartwheel_core::internal::{Input, Message, StorageCompletion, join_dot_and_stamp};
@@ -17,9 +19,11 @@ pub fn encode_input(input: &Input) -> Vec<u8> {
     proto::Input::from(input).encode_to_vec()
 }
 
-/// Appends an input to `out`. For an input from a peer, `message` can be the bytes that it was decoded from, which avoids encoding it again.
+/// Appends an input to `out`. For an input from a peer, `message` can be the bytes that it was decoded from,
+/// which avoids encoding it again.
 ///
-/// The frequent inputs that carry values are written field by field, using the field numbers in `input.proto`, so that the values are not copied.
+/// The frequent inputs that carry values are written field by field, using the field numbers in
+/// `input.proto`, so that the values are not copied.
 pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>) {
     match (input, message) {
         (Input::Peer { from, message }, Some(encoded)) => out.put_field(2, |out| {
@@ -76,7 +80,8 @@ fn put_converted(out: &mut SplitMessage, mut input: proto::Input) {
     };
     input.encode_raw(&mut out.bytes);
     if let Some(put::Value::Data(data)) = data {
-        // Protobuf merges repeated occurrences of a message, so this value completes the put that was written without it.
+        // Protobuf merges repeated occurrences of a message, so this value completes the put that was written
+        // without it.
         out.put_field(1, |out| out.put_field(7, |out| out.put_value(8, data, None)));
     }
 }
@@ -103,12 +108,14 @@ pub fn decode_input(bytes: Bytes) -> Result<Input, DecodeError> {
     proto::Input::decode(bytes)?.try_into()
 }
 
-/// Encodes a configuration, omitting the planted bug ([`flaw`](cartwheel_core::Config::flaw)), which real nodes never have.
+/// Encodes a configuration, omitting the planted bug ([`flaw`](cartwheel_core::Config::flaw)), which real
+/// nodes never have.
 pub fn encode_config(config: &NodeConfig) -> Vec<u8> {
     proto::Config::from(config).encode_to_vec()
 }
 
-/// Decodes a configuration. One written by a release that predates [`NodeConfig`] gets the settings of [`NodeConfig::of_former_driver`].
+/// Decodes a configuration. One written by a release that predates [`NodeConfig`] gets the settings of
+/// [`NodeConfig::of_former_driver`].
 pub fn decode_config(bytes: Bytes) -> Result<NodeConfig, DecodeError> {
     proto::Config::decode(bytes)?.try_into()
 }

@@ -1,6 +1,9 @@
-//! Disk keys: the token (8 bytes, big-endian), followed by the bucket type, bucket and key, each escaped and terminated.
+//! Disk keys: the token (8 bytes, big-endian), followed by the bucket type, bucket and key, each escaped and
+//! terminated.
 //!
-//! Within a part, a zero byte is escaped as `00 ff`, and the terminator is `00 01`. Length prefixes would be simpler, but do not preserve order. With escapes, the bytes sort exactly like [`Key`], even if tokens collide. A partition is therefore a contiguous range, as are the keys of one bucket with the same token.
+//! Within a part, a zero byte is escaped as `00 ff`, and the terminator is `00 01`. Length prefixes would be
+//! simpler, but do not preserve order. With escapes, the bytes sort exactly like [`Key`], even if tokens
+//! collide. A partition is therefore a contiguous range, as are the keys of one bucket with the same token.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel_core::Key;
@@ -13,12 +16,14 @@ const ESCAPE: u8 = 0x00;
 const ZERO: u8 = 0xff;
 const END: u8 = 0x01;
 
-/// Returns whether `key` is within [`KEY_BYTES_MAX`]. Client APIs reject longer keys, because peers and the store would too.
+/// Returns whether `key` is within [`KEY_BYTES_MAX`]. Client APIs reject longer keys, because peers and the
+/// store would too.
 pub fn key_fits(key: &Key) -> bool {
     check_parts([key.bucket_type(), key.bucket(), key.key()]).is_ok()
 }
 
-/// Encodes a disk key. If the key [fits](key_fits), the result is at most 8 + 2 * [`KEY_BYTES_MAX`] + 6 bytes long.
+/// Encodes a disk key. If the key [fits](key_fits), the result is at most 8 + 2 * [`KEY_BYTES_MAX`] + 6 bytes
+/// long.
 pub fn encode_key(key: &Key) -> Bytes {
     let parts = [key.bucket_type(), key.bucket(), key.key()];
     let unescaped: usize = parts.iter().map(|part| part.len() + 2).sum();

@@ -1,4 +1,5 @@
-//! An LRU cache for large values. Off-the-shelf caches reject a value that exceeds their entire capacity, which is exactly the value whose miss costs most.
+//! An LRU cache for large values. Off-the-shelf caches reject a value that exceeds their entire capacity,
+//! which is exactly the value whose miss costs most.
 
 use std::collections::BTreeMap;
 

@@ -1,12 +1,20 @@
-//! Binary encodings of the core's types: peer messages, disk records and keys, the cluster state, client contexts, and inputs for the flight recorder.
+//! Binary encodings of the core's types: peer messages, disk records and keys, the cluster state, client
+//! contexts, and inputs for the flight recorder.
 //!
-//! The format is protobuf, because the bytes outlive the release that wrote them: a cluster's nodes are upgraded one at a time, and later releases read the disks of earlier ones. The files in `proto/` define the format, which evolves by these rules:
+//! The format is protobuf, because the bytes outlive the release that wrote them: a cluster's nodes are
+//! upgraded one at a time, and later releases read the disks of earlier ones. The files in `proto/` define
+//! the format, which evolves by these rules:
 //!
 //! - Fields are only added, never removed. A reader ignores unknown fields.
-//! - A *choice* is a field with several variants, such as the kind of a message, result or value. A reader rejects unknown variants with [`DecodeError::UnknownMessage`] or [`DecodeError::UnknownCode`]. Success is always encoded explicitly, so that a reader never mistakes a new kind of failure for an acknowledgement.
+//! - A *choice* is a field with several variants, such as the kind of a message, result or value. A reader
+//!   rejects unknown variants with [`DecodeError::UnknownMessage`] or [`DecodeError::UnknownCode`]. Success
+//!   is always encoded explicitly, so that a reader never mistakes a new kind of failure for an
+//!   acknowledgement.
 //! - The meaning of a field number never changes (see `tests/wire/golden.rs`).
 //!
-//! This crate does not trust its input. Every length and count has a limit in [`limits`], no input causes a panic, and the results uphold the invariants of the core's types. The values and key parts of a decoded message are slices of the receive buffer, so holding on to a value keeps the entire buffer in memory.
+//! This crate does not trust its input. Every length and count has a limit in [`limits`], no input causes a
+//! panic, and the results uphold the invariants of the core's types. The values and key parts of a decoded
+//! message are slices of the receive buffer, so holding on to a value keeps the entire buffer in memory.
 
 mod amendment;
 mod cluster;

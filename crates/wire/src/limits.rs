@@ -1,27 +1,36 @@
-//! Size limits. They apply to both writing and reading, so that nothing is stored that could not be read back.
+//! Size limits. They apply to both writing and reading, so that nothing is stored that could not be read
+//! back.
 
-/// The maximum size of a message, which must hold the merged state of a key. Coordinators that are unaware of each other can each accept up to the client-facing limits, so this is ten times the highest default among those.
+/// The maximum size of a message, which must hold the merged state of a key. Coordinators that are unaware of
+/// each other can each accept up to the client-facing limits, so this is ten times the highest default among
+/// those.
 pub const MESSAGE_BYTES_MAX: usize = 512 << 20;
 
 /// The maximum size of a record. It is below that of a message, so that every stored state fits in one.
 pub const RECORD_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 
-/// The maximum size of a context. A data type's context takes about 40 bytes for each actor that has ever changed it.
+/// The maximum size of a context. A data type's context takes about 40 bytes for each actor that has ever
+/// changed it.
 pub const CONTEXT_BYTES_MAX: usize = 1 << 20;
 
-/// The maximum total size of the bucket type, bucket and key, in bytes. Even when escaped and prefixed with a hint's target node, such a key fits in the storage engine's longest key (65,535 bytes).
+/// The maximum total size of the bucket type, bucket and key, in bytes. Even when escaped and prefixed with a
+/// hint's target node, such a key fits in the storage engine's longest key (65,535 bytes).
 pub const KEY_BYTES_MAX: usize = 32_000;
 
-/// The maximum size of an index term or index name, in bytes. Together with the key, it must also fit in the storage engine's longest key: see [`index_key_fits`](crate::index_key_fits).
+/// The maximum size of an index term or index name, in bytes. Together with the key, it must also fit in the
+/// storage engine's longest key: see [`index_key_fits`](crate::index_key_fits).
 pub const TERM_BYTES_MAX: usize = 32_000;
 
 /// The longest key that the storage engine can hold.
 pub const DISK_KEY_BYTES_MAX: usize = 65_535;
 
-/// The maximum number of siblings. It exceeds a single coordinator's limit, because the versions accepted by coordinators that were unaware of each other must all fit in one record. Otherwise their records could never be merged.
+/// The maximum number of siblings. It exceeds a single coordinator's limit, because the versions accepted by
+/// coordinators that were unaware of each other must all fit in one record. Otherwise their records could
+/// never be merged.
 pub const SIBLINGS_MAX: usize = 16 * cartwheel_core::version::SIBLINGS_MAX;
 
-/// The maximum number of actors in a causal history or in a data type's clock. A clock gains at most one for each start of a primary replica.
+/// The maximum number of actors in a causal history or in a data type's clock. A clock gains at most one for
+/// each start of a primary replica.
 pub const VECTOR_ENTRIES_MAX: usize = 1 << 21;
 
 /// The maximum number of elements in a set, or fields in a map. The size limit of a record is reached first.
@@ -30,28 +39,32 @@ pub const ELEMENTS_MAX: usize = 1 << 25;
 /// The maximum number of recent requests that one actor remembers for a counter.
 pub const RECENT_REQUESTS_MAX: usize = cartwheel_core::internal::KEPT_REQUESTS_MAX;
 
-/// The maximum number of contexts that a value's deferred removals are waiting for. It exceeds a single replica's limit, because the deferred removals of several replicas are merged.
+/// The maximum number of contexts that a value's deferred removals are waiting for. It exceeds a single
+/// replica's limit, because the deferred removals of several replicas are merged.
 pub const DEFERRED_CONTEXTS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED_MAX;
 
 /// The maximum number of deferred removals that wait for the same context.
 pub const DEFERRED_REMOVALS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED_MAX;
 
-/// The maximum number of nodes in a list, such as the targets of a key's hints or the nodes that made up a quorum.
+/// The maximum number of nodes in a list, such as the targets of a key's hints or the nodes that made up a
+/// quorum.
 pub const NODES_MAX: usize = 4_096;
 
 pub const CLUSTER_BYTES_MAX: usize = 4 << 20;
 
-/// The maximum number of members that a cluster has ever had, including former ones. The same limit applies to staged
-/// changes.
+/// The maximum number of members that a cluster has ever had, including former ones. The same limit applies
+/// to staged changes.
 pub const MEMBERS_MAX: usize = NODES_MAX;
 
-/// The maximum number of buckets with properties. It exceeds the core's limit, because during a network partition each side can set properties, and all of them are kept afterwards.
+/// The maximum number of buckets with properties. It exceeds the core's limit, because during a network
+/// partition each side can set properties, and all of them are kept afterwards.
 pub const BUCKETS_MAX: usize = 4 * cartwheel_core::bucket::PROPS_BUCKETS_MAX;
 
 /// The maximum number of bucket types. It exceeds the core's limit for the same reason as [`BUCKETS_MAX`].
 pub const TYPES_MAX: usize = 4 * cartwheel_core::bucket::TYPES_MAX;
 
-/// The maximum number of opaque entries that the cluster stores for the nodes. It exceeds the core's limit for the same reason as [`BUCKETS_MAX`].
+/// The maximum number of opaque entries that the cluster stores for the nodes. It exceeds the core's limit
+/// for the same reason as [`BUCKETS_MAX`].
 pub const METADATA_MAX: usize = 4 * cartwheel_core::membership::METADATA_ENTRIES_MAX;
 
 /// The maximum size of a failure-detection message, in bytes. The core encodes these messages itself.
@@ -68,7 +81,8 @@ pub const ADDRESS_BYTES_MAX: usize = 1_024;
 /// The maximum number of stores that a member has ever had.
 pub const STORES_MAX: usize = 1_024;
 
-/// The maximum number of boot IDs for one store and boot count. There is more than one only if the store was copied.
+/// The maximum number of boot IDs for one store and boot count. There is more than one only if the store was
+/// copied.
 pub const LIVES_MAX: usize = 1_024;
 
 pub const PARTITIONS_MAX: usize = 1 << 16;

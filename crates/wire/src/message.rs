@@ -10,7 +10,9 @@ use crate::proto::{Envelope, VersionList, forward, forwarded_put, read_reply, re
 
 /// Encodes a message. The caller adds the framing, with the length and checksum.
 ///
-/// The receiver rejects messages larger than [`MESSAGE_BYTES_MAX`]. Messages that carry a stored state (see [`encode_record`](crate::encode_record)) never are, and neither are those that carry a client request below this size.
+/// The receiver rejects messages larger than [`MESSAGE_BYTES_MAX`]. Messages that carry a stored state (see
+/// [`encode_record`](crate::encode_record)) never are, and neither are those that carry a client request
+/// below this size.
 pub fn encode_message(message: &Message) -> Bytes {
     Envelope::from(message).encode_to_vec().into()
 }
@@ -23,13 +25,15 @@ pub fn put_message(out: &mut BytesMut, message: &Message) {
 
 /// Appends an encoding of `message` to `out`, except for its tail, which is returned.
 ///
-/// The tail is the message's last plain value, if it has one. It is not copied, so the transfers to all peers and the flight recorder share the buffer in which the client's request arrived.
+/// The tail is the message's last plain value, if it has one. It is not copied, so the transfers to all peers
+/// and the flight recorder share the buffer in which the client's request arrived.
 pub fn put_message_head(out: &mut BytesMut, message: &Message) -> Bytes {
     let mut envelope = Envelope::from(message);
     let last = take_last_value(&mut envelope);
     _ = envelope.encode(out);
     let Some(LastValue { path, mut fields, tag, data }) = last else { return Bytes::new() };
-    // Protobuf merges repeated occurrences of a message, so this value completes the message that was written without it.
+    // Protobuf merges repeated occurrences of a message, so this value completes the message that was written
+    // without it.
     fields.extend(field_header(tag, data.len()));
     for tag in path.iter().rev() {
         fields.splice(..0, field_header(*tag, fields.len() + data.len()));

@@ -15,7 +15,8 @@ use crate::proto;
 ///
 /// # Errors
 ///
-/// Fails if the record exceeds one of the [`limits`](crate::limits), since it could not be decoded and peers would reject it.
+/// Fails if the record exceeds one of the [`limits`](crate::limits), since it could not be decoded and peers
+/// would reject it.
 pub fn encode_record(record: &Record) -> Result<Vec<u8>, EncodeError> {
     encode_record_after(&[], record)
 }
@@ -40,7 +41,8 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
     Ok(bytes)
 }
 
-/// Returns the number of bytes that follow the siblings in an encoded record. The last sibling's value ends right before them.
+/// Returns the number of bytes that follow the siblings in an encoded record. The last sibling's value ends
+/// right before them.
 pub fn bytes_after_siblings(record: &Record) -> usize {
     proto::Record::without_siblings(record).encoded_len()
 }

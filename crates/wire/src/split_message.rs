@@ -9,7 +9,8 @@ const VALUE_BYTES_MIN: usize = 256;
 /// The size of a length prefix that is filled in after its content. It is a zero-padded varint.
 const LENGTH_BYTES: usize = 5;
 
-/// Encoded protobuf with its large values left out. Inserting each value at its position yields an ordinary encoding, because all lengths already include the values.
+/// Encoded protobuf with its large values left out. Inserting each value at its position yields an ordinary
+/// encoding, because all lengths already include the values.
 #[derive(Debug, Default)]
 pub struct SplitMessage {
     pub bytes: Vec<u8>,

@@ -1,4 +1,5 @@
-//! A read-modify-write counter loses concurrent increments. The counter data type counts each one exactly once.
+//! A read-modify-write counter loses concurrent increments. The counter data type counts each one exactly
+//! once.
 
 use std::cell::Cell;
 

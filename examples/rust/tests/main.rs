@@ -1,6 +1,8 @@
-//! Three common application bugs, each with its fix. `cargo test -p cartwheel-app --test examples -- --nocapture` prints their failure reports.
+//! Three common application bugs, each with its fix.
+//! `cargo test -p cartwheel-app --test examples -- --nocapture` prints their failure reports.
 //!
-//! Here, the test for a bug passes if the simulator finds it. In your own tests, call `fuzz`, which panics with the report.
+//! Here, the test for a bug passes if the simulator finds it. In your own tests, call `fuzz`, which panics
+//! with the report.
 
 mod cart;
 mod counter;

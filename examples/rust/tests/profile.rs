@@ -1,4 +1,5 @@
-//! A reader that takes the first sibling drops the others with its next write. The fix merges the siblings field by field.
+//! A reader that takes the first sibling drops the others with its next write. The fix merges the siblings
+//! field by field.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

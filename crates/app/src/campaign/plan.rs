@@ -1,4 +1,5 @@
-//! Which seeds a campaign runs, and for how long. Environment variables override the test's settings, so that CI can change all tests at once.
+//! Which seeds a campaign runs, and for how long. Environment variables override the test's settings, so that
+//! CI can change all tests at once.
 
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -72,7 +73,8 @@ impl Plan {
         Ok(Self { seeds, shard, deadline: budget.and_then(|budget| Instant::now().checked_add(budget)) })
     }
 
-    /// Returns this shard's seeds. Shards are interleaved, so each gets its share of the seeds that fit into a time budget.
+    /// Returns this shard's seeds. Shards are interleaved, so each gets its share of the seeds that fit into
+    /// a time budget.
     pub fn own_seeds(&self) -> impl Iterator<Item = u64> + Send + use<> {
         let (shard, shards) = self.shard;
         (self.seeds.start.saturating_add(shard - 1)..self.seeds.end).step_by(shards as usize)

@@ -20,7 +20,10 @@ pub fn print(line: &str) {
 
 impl Progress {
     pub fn new(test: &str) -> Self {
-        Self { test: test.into(), state: Mutex::new(("running the first seed twice".into(), BTreeMap::new())) }
+        Self {
+            test: test.into(),
+            state: Mutex::new(("running the first seed twice".into(), BTreeMap::new())),
+        }
     }
 
     fn with_state<T>(&self, work: impl FnOnce(&mut String, &mut BTreeMap<u64, Instant>) -> T) -> T {

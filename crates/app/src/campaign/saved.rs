@@ -27,7 +27,8 @@ impl Owner {
         format!("{TEST}{}\n{APPLICATION}{}\n", one_line(&self.test), one_line(&self.application))
     }
 
-    /// Returns the owner recorded in the file contents `text`, if it differs from `self`. A file without an owner, or one written by a script, matches any test.
+    /// Returns the owner recorded in the file contents `text`, if it differs from `self`. A file without an
+    /// owner, or one written by a script, matches any test.
     pub fn other_in(&self, text: &str) -> Option<String> {
         let field =
             |name| text.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default().trim_end();

@@ -1,4 +1,5 @@
-//! The seed queue of a search, lowest seed first. Every seed below the lowest failing one is run, so the result does not depend on the number of threads and workers.
+//! The seed queue of a search, lowest seed first. Every seed below the lowest failing one is run, so the
+//! result does not depend on the number of threads and workers.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,8 @@ impl<I: Iterator<Item = u64>> Seeds<I> {
         Self { fresh, returned: BTreeSet::new(), failing: None }
     }
 
-    /// Returns the next seed. A seed that made one worker quit could make them all quit, so only the main process retries it.
+    /// Returns the next seed. A seed that made one worker quit could make them all quit, so only the main
+    /// process retries it.
     pub fn take(&mut self, runner: Runner) -> Option<u64> {
         let returned = if runner == Runner::Main { self.returned.pop_first() } else { None };
         let seed = returned.or_else(|| self.fresh.next())?;

@@ -29,14 +29,16 @@ pub struct Summary {
     pub errors: BTreeMap<String, u64>,
     /// The number of visits that were stopped by an injected crash, by name.
     pub crashes: BTreeMap<String, u64>,
-    /// How often the visits encountered each condition, by visit name. Errors count even if the visit handled them.
+    /// How often the visits encountered each condition, by visit name. Errors count even if the visit handled
+    /// them.
     ///
-    /// The errors are `timed_out`, `quorum_unmet`, `unreachable`, `broken`, `overloaded` and `condition_failed`. The other keys are
-    /// `unknown_outcome`, `siblings`, `stale_read` and `crash`.
+    /// The errors are `timed_out`, `quorum_unmet`, `unreachable`, `broken`, `overloaded` and
+    /// `condition_failed`. The other keys are `unknown_outcome`, `siblings`, `stale_read` and `crash`.
     pub met: BTreeMap<String, BTreeMap<&'static str, u64>>,
     /// The number of saved failures that were rerun first and passed.
     pub saved: u64,
-    /// The number of requests to real nodes that were blocked during the campaign because they came from threads outside the simulation.
+    /// The number of requests to real nodes that were blocked during the campaign because they came from
+    /// threads outside the simulation.
     pub refused: u64,
     /// The trace digest of the first seed's run.
     pub trace_digest: String,

@@ -61,7 +61,11 @@ pub fn cause(outcome: &Outcome) -> String {
         format!("The test has not checked `{name}`, because it sends an invalid request. If that is intended, use `allow_invalid_requests`.")
     });
     let of_application = outcome.mistake.as_ref().map(|(who, mistake)| {
-        format!("{who} fails at {}: {}", outcome.story.place.as_ref().unwrap_or(&mistake.place), mistake.message)
+        format!(
+            "{who} fails at {}: {}",
+            outcome.story.place.as_ref().unwrap_or(&mistake.place),
+            mistake.message
+        )
     });
     Vec::from_iter(of_store.into_iter().chain(of_request).chain(of_application)).join("\n")
 }

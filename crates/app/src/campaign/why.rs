@@ -1,6 +1,8 @@
 //! Explains an application failure in terms of the reads and writes that led to it.
 //!
-//! There is no way to know which data an assertion depends on, so each hypothesis is tested by experiment: the run is repeated with one change, such as a read that also returns an overwritten value. Only changes that make the failure disappear are reported.
+//! There is no way to know which data an assertion depends on, so each hypothesis is tested by experiment:
+//! the run is repeated with one change, such as a read that also returns an overwritten value. Only changes
+//! that make the failure disappear are reported.
 
 mod reads;
 mod writes;
@@ -38,7 +40,8 @@ struct Inquiry<'a> {
 struct Finding {
     key: Key,
     sentences: Vec<String>,
-    /// Whether this is a plain overwrite. Applications do that on purpose, so it is only reported if there is no other finding.
+    /// Whether this is a plain overwrite. Applications do that on purpose, so it is only reported if there is
+    /// no other finding.
     is_ordinary: bool,
 }
 
@@ -82,7 +85,8 @@ impl<'a> Inquiry<'a> {
         (0..self.accesses.len()).rev().filter(is_suspect).collect()
     }
 
-    /// Returns the reads of the failed visit. Reads of keys that were never written come last, because nothing can have happened to those keys.
+    /// Returns the reads of the failed visit. Reads of keys that were never written come last, because
+    /// nothing can have happened to those keys.
     fn own_reads(&self) -> Vec<usize> {
         let mut reads = self.reads(|read| read.who == self.who);
         reads.sort_by_key(|index| self.writes_of(&self.accesses[*index].key).next().is_none());
@@ -107,7 +111,8 @@ impl<'a> Inquiry<'a> {
             .filter_map(|index| self.stale_read(*index).or_else(|| self.wrong_values(*index)));
         let mut keys = BTreeSet::new();
         let of_reads: Vec<Finding> = of_reads.filter(|finding| keys.insert(finding.key.clone())).collect();
-        // Changing the result of a write changes everything after it, so a run can pass by chance. The reads show which keys matter.
+        // Changing the result of a write changes everything after it, so a run can pass by chance. The reads
+        // show which keys matter.
         let is_certain = of_reads.iter().any(|finding| !finding.is_ordinary);
         let suspects = || self.writes.iter().rev().filter(|write| !is_certain || keys.contains(write.key()));
         let failed = suspects().filter(|write| write.is_in_doubt && write.acknowledgement().is_none());
@@ -136,7 +141,8 @@ impl<'a> Inquiry<'a> {
 
     /// Tests whether the failure depends on a write that took effect despite returning an error.
     fn unknown_outcome(&self, write: &Write<'a>) -> Option<Finding> {
-        // The version of a data type only identifies its last update, and a listing identifies no writes at all.
+        // The version of a data type only identifies its last update, and a listing identifies no writes at
+        // all.
         let is_later_read = |read: &Access| read.key == *write.key() && read.at_ns > write.first.at_ns;
         let may_be_done =
             write.is_done() || write.first.value().is_none() || self.reads(is_later_read).is_empty();
@@ -210,7 +216,8 @@ impl<'a> Inquiry<'a> {
             .then(|| format!("Clients have wrong clocks: {latest}. With correct clocks, the run passes"))
     }
 
-    /// Runs the same visits sequentially on one client without faults, and looks for a read whose result in that run makes the failure disappear.
+    /// Runs the same visits sequentially on one client without faults, and looks for a read whose result in
+    /// that run makes the failure disappear.
     fn compare_with_serial_run(&self, is_unexplained: bool) -> Vec<String> {
         let original = &self.failed.expanded;
         let mut scenario = Scenario { fault: Vec::new(), ..original.clone() };

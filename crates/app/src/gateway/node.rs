@@ -1,4 +1,5 @@
-//! A stand-in for a node during one request. Each step submits a `Question` and waits for the gateway to answer it.
+//! A stand-in for a node during one request. Each step submits a `Question` and waits for the gateway to
+//! answer it.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -64,7 +65,8 @@ impl SimulatedNode {
         self.answer.set(Some(answer));
     }
 
-    /// Records that the API responded with an error. If a step caused the error, that step's own result takes precedence.
+    /// Records that the API responded with an error. If a step caused the error, that step's own result takes
+    /// precedence.
     pub fn note_refusal(&self, why: impl FnOnce() -> String) {
         self.validity.set(match self.validity.take() {
             Validity::Untried => Validity::Invalid(why()),

@@ -63,13 +63,22 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
         }
         Request::Index(request) => query(node, &Index::new(&request)?, out).await?,
         Request::GetBucket(request) => {
-            frame::put(out, &get_props(node, &Owner::Bucket(bucket(&request.bucket_type, &request.bucket))).await?);
+            frame::put(
+                out,
+                &get_props(node, &Owner::Bucket(bucket(&request.bucket_type, &request.bucket))).await?,
+            );
         }
         Request::GetBucketType(request) => {
             frame::put(out, &get_props(node, &Owner::Type(request.bucket_type.to_vec())).await?);
         }
         Request::SetBucket(request) => {
-            set_props(node, &Owner::Bucket(bucket(&request.bucket_type, &request.bucket)), &request.props, out).await?;
+            set_props(
+                node,
+                &Owner::Bucket(bucket(&request.bucket_type, &request.bucket)),
+                &request.props,
+                out,
+            )
+            .await?;
         }
         Request::SetBucketType(request) => {
             set_props(node, &Owner::Type(request.bucket_type.to_vec()), &request.props, out).await?;

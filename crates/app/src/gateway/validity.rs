@@ -1,4 +1,5 @@
-//! Distinguishes invalid requests, which are application bugs, from requests that failed because of a fault or another client.
+//! Distinguishes invalid requests, which are application bugs, from requests that failed because of a fault
+//! or another client.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,8 @@ impl Validity {
     pub fn of(error: &ClientError, key: &Key, replacing_bytes: Option<u64>) -> Self {
         match error {
             ClientError::NoType => Self::NoType(key.bucket_type().to_vec()),
-            // A few large values from concurrent clients can reach this limit, even if each client read the key first.
+            // A few large values from concurrent clients can reach this limit, even if each client read the
+            // key first.
             ClientError::SiblingsTooLarge { bytes, limit, .. }
                 if replacing_bytes.is_some_and(|own| bytes + own > *limit) =>
             {
@@ -68,7 +70,8 @@ pub fn replacing_bytes(op: &ClientOp) -> Option<u64> {
     }
 }
 
-/// The key that each actor writes. Nodes have no such mapping, so they accept a context that belongs to a different key.
+/// The key that each actor writes. Nodes have no such mapping, so they accept a context that belongs to a
+/// different key.
 #[derive(Default)]
 pub struct KeysOfActors(BTreeMap<Actor, Key>);
 

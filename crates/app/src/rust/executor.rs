@@ -26,7 +26,9 @@ use super::{App, Visit, panics};
 use crate::clocks::Clock;
 use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, SETUP, Start, Task};
 
-/// Tokio does not expose when its next timer is due, so while a visit or task is running, its clock advances in steps of its timer resolution. The steps grow while nothing happens, which delays a timer by at most 1%.
+/// Tokio does not expose when its next timer is due, so while a visit or task is running, its clock advances
+/// in steps of its timer resolution. The steps grow while nothing happens, which delays a timer by at most
+/// 1%.
 const TICK_NS: u64 = 1_000_000;
 /// The ticket bit that marks a tick. The remaining bits hold its time.
 const TICK: Ticket = 1 << 60;
@@ -120,9 +122,7 @@ impl<'a, S: 'static> Executor<'a, S> {
                     // No fault excuses these: the application misinterpreted what the store returned.
                     Error::Siblings { .. } | Error::Value(_) => "a value",
                     // The client detects these itself, so the gateway never sees them.
-                    Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => {
-                        "a client call"
-                    }
+                    Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => "a client call",
                     _ => return Ending::Error(error.to_string()),
                 };
                 return Ending::Failed(Mistake { place: place.into(), message: error.to_string() });

@@ -1,4 +1,5 @@
-//! Captures panics in visits and their tasks for the failure report. Otherwise, shrinking would print hundreds of them.
+//! Captures panics in visits and their tasks for the failure report. Otherwise, shrinking would print
+//! hundreds of them.
 
 use std::cell::{Cell, RefCell};
 use std::panic;

@@ -7,7 +7,8 @@ const CRATES: [&str; 7] =
     ["std::", "core::", "alloc::", "tokio::", "futures_", "cartwheel_app::", "cartwheel_client::"];
 const DIRECTORIES: [&str; 4] = ["/rustc/", "/rustlib/", "/registry/src/", "/git/checkouts/"];
 
-/// Returns the file and line, or just the function if the build has no debug information. Parses the backtrace's text, because the standard library offers no other access to its frames.
+/// Returns the file and line, or just the function if the build has no debug information. Parses the
+/// backtrace's text, because the standard library offers no other access to its frames.
 pub fn of_caller() -> Option<String> {
     let text = Backtrace::force_capture().to_string();
     let mut lines = text.lines().map(str::trim).peekable();

@@ -45,17 +45,20 @@ pub struct Visit {
 }
 
 impl Visit {
-    /// Returns the client that performs this visit. Each simulated client keeps the same instance across its visits.
+    /// Returns the client that performs this visit. Each simulated client keeps the same instance across its
+    /// visits.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Returns a number that is unique among the run's visits, for example to identify an item or an order. Returns 0 in the setup and the check.
+    /// Returns a number that is unique among the run's visits, for example to identify an item or an order.
+    /// Returns 0 in the setup and the check.
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// Returns a random number below `bound`, or 0 if `bound` is 0. A visit gets the same numbers even if other visits are removed.
+    /// Returns a random number below `bound`, or 0 if `bound` is 0. A visit gets the same numbers even if
+    /// other visits are removed.
     pub fn random(&self, bound: u64) -> u64 {
         self.random.borrow_mut().below(bound)
     }
@@ -65,7 +68,8 @@ impl Visit {
         self.run_began.elapsed()
     }
 
-    /// Returns the time on this client's clock, which the scenario may skew. The setup and the check see the true time.
+    /// Returns the time on this client's clock, which the scenario may skew. The setup and the check see the
+    /// true time.
     pub fn wall_clock(&self) -> SystemTime {
         let now_ns = self.now().as_nanos() as u64;
         SystemTime::UNIX_EPOCH
@@ -74,7 +78,8 @@ impl Visit {
 
     /// Returns this client's instance of `T`, calling `new` to create it on first use.
     ///
-    /// Use this for state that is per process in production, such as a cache or a lock. A crash discards the instance, and the setup and the check get fresh ones.
+    /// Use this for state that is per process in production, such as a cache or a lock. A crash discards the
+    /// instance, and the setup and the check get fresh ones.
     pub fn per_client<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
         let known = self.instances.lock().get(&TypeId::of::<T>()).cloned();
         let instance = known.and_then(|known| known.downcast().ok()).unwrap_or_else(|| Arc::new(new()));
@@ -84,7 +89,8 @@ impl Visit {
 
     /// Waits for `duration` of simulated time. Timers from `tokio::time` also work, but can be up to 1% late.
     pub async fn sleep(&self, duration: Duration) {
-        let [now_ns, ns] = [self.now(), duration].map(|span| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX));
+        let [now_ns, ns] =
+            [self.now(), duration].map(|span| u64::try_from(span.as_nanos()).unwrap_or(u64::MAX));
         self.outbox.push(tick(now_ns, now_ns.saturating_add(ns)));
         tokio::time::sleep(duration).await;
     }

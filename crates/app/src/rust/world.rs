@@ -58,7 +58,8 @@ impl Outbox {
         self.state().actions.len()
     }
 
-    /// Finds the first action from index `first` on that satisfies `is_cut`, and removes it and all later ones. Returns `true` if there was one.
+    /// Finds the first action from index `first` on that satisfies `is_cut`, and removes it and all later
+    /// ones. Returns `true` if there was one.
     pub fn cut(&self, first: usize, is_cut: impl FnMut(&Action) -> bool) -> bool {
         let actions = &mut self.state().actions;
         actions[first..].iter().position(is_cut).inspect(|kept| actions.truncate(first + kept)).is_some()

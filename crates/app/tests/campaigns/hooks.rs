@@ -60,7 +60,8 @@ fn each_client_has_its_own_clock_and_its_own_state() {
         write(v).await
     });
     assert!(
-        quick_story(clock, "[clock]\nclient_offset_max = '5s'").contains("With correct clocks, the run passes")
+        quick_story(clock, "[clock]\nclient_offset_max = '5s'")
+            .contains("With correct clocks, the run passes")
     );
 
     let cache = App::new(Cell::<u64>::default).visit("go", async |v, shared| {

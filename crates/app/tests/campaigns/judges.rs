@@ -16,7 +16,8 @@ fn any(v: &Visit) -> String {
     v.random(3).to_string()
 }
 
-/// A quarter of the calls return a key that is used throughout the run. The other keys fall out of use after a while, so that they can expire.
+/// A quarter of the calls return a key that is used throughout the run. The other keys fall out of use after
+/// a while, so that they can expire.
 fn key(v: &Visit) -> String {
     v.now().as_secs().checked_div(v.random(4)).map_or("always".into(), |number| number.to_string())
 }

@@ -1,4 +1,5 @@
-//! Runs the conformance cases through the Rust client, both on real nodes and in the simulator. `conformance/cases.toml` documents its format.
+//! Runs the conformance cases through the Rust client, both on real nodes and in the simulator.
+//! `conformance/cases.toml` documents its format.
 
 #[path = "table/calls.rs"]
 mod calls;
@@ -77,7 +78,10 @@ async fn difference(name: &str, case: &mut Case, steps: &[Value]) -> Option<Stri
         for number in 0..written["times"].as_u64().unwrap_or(1) {
             let step = expand(written, number);
             let found = match case.answer(&step).await {
-                Ok(answer) if step["fails"].is_null() && step.get("is").is_none_or(|expected| *expected == answer) => {
+                Ok(answer)
+                    if step["fails"].is_null()
+                        && step.get("is").is_none_or(|expected| *expected == answer) =>
+                {
                     continue;
                 }
                 Err(error) if step["fails"] == kind_of(&error) => continue,

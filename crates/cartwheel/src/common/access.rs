@@ -1,4 +1,5 @@
-//! Connection options shared by all commands that talk to a cluster: node, certificate authority and credentials.
+//! Connection options shared by all commands that talk to a cluster: node, certificate authority and
+//! credentials.
 
 use std::path::PathBuf;
 
@@ -35,7 +36,8 @@ pub struct Args {
 }
 
 impl Args {
-    /// Returns a client that authenticates as `--user`, if given. Fails if a file is invalid or a password would be sent without TLS.
+    /// Returns a client that authenticates as `--user`, if given. Fails if a file is invalid or a password
+    /// would be sent without TLS.
     pub fn client(&self) -> Result<Client, String> {
         let mut node = self.client_without_user()?;
         let Some(user) = &self.user else { return Ok(node) };
@@ -52,7 +54,12 @@ impl Args {
     pub fn client_without_user(&self) -> Result<Client, String> {
         let identity = self.certificate.as_deref().zip(self.key.as_deref());
         let mut node = self.node.clone();
-        node.tls = self.ca.as_deref().map(|ca| CallerTls::new(ca, identity)).transpose().map_err(|error| error.to_string())?;
+        node.tls = self
+            .ca
+            .as_deref()
+            .map(|ca| CallerTls::new(ca, identity))
+            .transpose()
+            .map_err(|error| error.to_string())?;
         Ok(node)
     }
 }

@@ -9,7 +9,8 @@ pub fn slowness() -> Option<&'static str> {
     (!cartwheel_sim::internal::IS_OPTIMIZED).then_some(warning)
 }
 
-/// Prints the warning to standard error. Call this after validating the input, so that an input error stays a single line.
+/// Prints the warning to standard error. Call this after validating the input, so that an input error stays a
+/// single line.
 pub fn warn_if_slow() {
     if let Some(warning) = slowness() {
         print_progress(&format!("warning: {warning}"));

@@ -21,7 +21,8 @@ use tokio::time::timeout;
 
 use super::output::report_failure;
 
-/// Set by `cartwheel.fuzz` for its subprocesses. Holds the path of a file in which they report attempts to reach real nodes.
+/// Set by `cartwheel.fuzz` for its subprocesses. Holds the path of a file in which they report attempts to
+/// reach real nodes.
 const SIMULATING: &str = "CARTWHEEL_SIMULATING";
 const HTTP: &str = "http://";
 const HTTPS: &str = "https://";
@@ -139,7 +140,8 @@ impl Client {
         self.decode(&self.send(Method::POST, path, to_json(body)).await?)
     }
 
-    /// Requests a page of data, retrying a few times while the cluster is overloaded or cannot reach a quorum.
+    /// Requests a page of data, retrying a few times while the cluster is overloaded or cannot reach a
+    /// quorum.
     pub async fn post_repeatable<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -188,7 +190,9 @@ impl Client {
         let mut result = send().await;
         if self.retries_while_opening && result.as_ref().is_ok_and(has_no_store) {
             let mut attempts = 0..OPENING_ATTEMPTS_MAX;
-            while !result.as_ref().is_ok_and(|response| response.status().is_success()) && attempts.next().is_some() {
+            while !result.as_ref().is_ok_and(|response| response.status().is_success())
+                && attempts.next().is_some()
+            {
                 tokio::time::sleep(OPENING_PAUSE).await;
                 result = send().await;
             }
@@ -291,7 +295,8 @@ fn has_no_store(response: &Response<Bytes>) -> bool {
         && matches!(ErrorCode::of_response(response), ErrorCode::Starting | ErrorCode::StorageFailed)
 }
 
-/// Returns the body if it is a single line of text, which is what a node without an open store sends. Other servers usually send a multi-line page.
+/// Returns the body if it is a single line of text, which is what a node without an open store sends. Other
+/// servers usually send a multi-line page.
 fn one_line(body: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(body).ok()?.trim();
     Some(text).filter(|text| !text.is_empty() && text.lines().count() == 1 && !text.starts_with('<'))

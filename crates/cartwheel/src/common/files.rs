@@ -19,7 +19,8 @@ pub enum Readers {
     Owner = 0o600,
 }
 
-/// A file that replaces its predecessor only once it is complete. Files that cannot be replaced, such as pipes, are written in place.
+/// A file that replaces its predecessor only once it is complete. Files that cannot be replaced, such as
+/// pipes, are written in place.
 pub struct NewFile {
     pub out: BufWriter<File>,
     temporary: Option<TempPath>,
@@ -55,7 +56,8 @@ impl NewFile {
     }
 }
 
-/// Returns whether writing in place might still succeed. For example, a file mounted into a container can be written but not replaced.
+/// Returns whether writing in place might still succeed. For example, a file mounted into a container can be
+/// written but not replaced.
 fn may_be_writable(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -88,7 +90,8 @@ pub fn temporary_for(path: &Path, readers: Readers) -> io::Result<NamedTempFile>
         .tempfile_in(directory(path))
 }
 
-/// Follows symbolic links, even dangling ones. Stops at a link that refers to an open file, such as `/dev/stdout`.
+/// Follows symbolic links, even dangling ones. Stops at a link that refers to an open file, such as
+/// `/dev/stdout`.
 pub fn resolve_links(path: &Path) -> PathBuf {
     const LINKS_MAX: usize = 40;
     let follow = |link: &PathBuf| {
@@ -99,7 +102,8 @@ pub fn resolve_links(path: &Path) -> PathBuf {
     std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
 }
 
-/// Restricts every file that this process creates from now on to its owner. This uses the umask because the library that writes the store's tables has no setting for the file mode.
+/// Restricts every file that this process creates from now on to its owner. This uses the umask because the
+/// library that writes the store's tables has no setting for the file mode.
 pub fn keep_new_files_private() {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
@@ -108,7 +112,8 @@ pub fn directory(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Checks that the file can be written later, creating its parent directories if necessary. Deletes an existing file, which could be mistaken for the result if this process is killed.
+/// Checks that the file can be written later, creating its parent directories if necessary. Deletes an
+/// existing file, which could be mistaken for the result if this process is killed.
 pub fn prepare(path: &Path) -> Result<(), String> {
     let opened = check_is_not_input(path)
         .and_then(|()| fs::create_dir_all(directory(path)))
@@ -151,7 +156,8 @@ pub fn protect_scenario<'a>(
     }
 }
 
-/// Prevents all functions in this module from overwriting the request file, under any name. Its path comes from the scenario rather than the command line, so a command cannot compare it with its outputs up front.
+/// Prevents all functions in this module from overwriting the request file, under any name. Its path comes
+/// from the scenario rather than the command line, so a command cannot compare it with its outputs up front.
 pub fn protect_requests(path: &Path) {
     REQUEST_FILES.lock().unwrap_or_else(PoisonError::into_inner).extend(identity(path));
 }
@@ -177,10 +183,7 @@ pub fn check_plot(path: &Path) -> Result<(), String> {
 /// Validates the path given for `option` before any work starts.
 pub fn check_output(option: &str, path: &Path, extension: &str) -> Result<(), String> {
     if !path.extension().is_some_and(|found| found.eq_ignore_ascii_case(extension)) {
-        return Err(format!(
-            "{option} {}: unknown file extension; expected .{extension}",
-            path.display()
-        ));
+        return Err(format!("{option} {}: unknown file extension; expected .{extension}", path.display()));
     }
     let created = fs::create_dir_all(directory(path)).and_then(|()| temporary_for(path, Readers::Anyone));
     let writable = if path.is_dir() { Err(ErrorKind::IsADirectory.into()) } else { created.map(drop) };
@@ -193,7 +196,8 @@ pub fn write_plot(path: &Path, figure: &cartwheel_plot::Figure) -> Result<(), St
     Ok(())
 }
 
-/// Returns whether `path` may be replaced by another file. Pipes, devices and links, such as `/dev/stdout`, must not be.
+/// Returns whether `path` may be replaced by another file. Pipes, devices and links, such as `/dev/stdout`,
+/// must not be.
 pub fn is_replaceable(path: &Path) -> bool {
     fs::symlink_metadata(path).map_or(true, |found| found.is_file())
 }
@@ -202,8 +206,8 @@ pub fn cannot_write(path: &Path, error: &io::Error) -> String {
     format!("{}: cannot write: {error}", path.display())
 }
 
-/// Returns a file name for a run, without an extension. Characters that could lead to another directory, or that other operating systems do
-/// not allow, are replaced or removed.
+/// Returns a file name for a run, without an extension. Characters that could lead to another directory, or
+/// that other operating systems do not allow, are replaced or removed.
 pub fn name_of_run(scenario: &str, seed: u64) -> String {
     const BYTES_MAX: usize = 200;
     let is_special = |letter: char| letter.is_control() || "/\\:*?\"<>|".contains(letter);

@@ -31,7 +31,8 @@ pub fn print_line(message: &impl Display) {
     }
 }
 
-/// Escapes control characters, so that a name cannot inject terminal escape sequences. Newlines and tabs are kept. JSON and TOML use the same escapes, so their meaning is unchanged.
+/// Escapes control characters, so that a name cannot inject terminal escape sequences. Newlines and tabs are
+/// kept. JSON and TOML use the same escapes, so their meaning is unchanged.
 pub fn as_text(message: &impl Display) -> String {
     let mut text = String::new();
     for letter in message.to_string().replace("\r\n", "\n").chars() {

@@ -17,7 +17,8 @@ pub fn stop_signal() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Returns a future that completes when the terminal closes (SIGHUP). It never completes in a process that was started with `nohup`.
+/// Returns a future that completes when the terminal closes (SIGHUP). It never completes in a process that
+/// was started with `nohup`.
 pub fn terminal_closed() -> io::Result<impl Future<Output = ()>> {
     // A signal handler would undo the effect of `nohup`.
     let mut hangup = if is_hangup_ignored() { None } else { Some(signal(SignalKind::hangup())?) };
@@ -48,14 +49,16 @@ pub fn ignore_hangups() -> io::Result<()> {
     Ok(())
 }
 
-/// Keeps SIGXFSZ from killing the process, so that a write beyond the file size limit (`ulimit -f`) returns an error, like a write to a full disk. Must be called within the Tokio runtime.
+/// Keeps SIGXFSZ from killing the process, so that a write beyond the file size limit (`ulimit -f`) returns
+/// an error, like a write to a full disk. Must be called within the Tokio runtime.
 pub fn survive_file_size_limit() -> io::Result<()> {
     const FILE_SIZE_EXCEEDED: i32 = 25;
     // The signal handler remains installed after the listener is dropped.
     signal(SignalKind::from_raw(FILE_SIZE_EXCEEDED)).map(drop)
 }
 
-/// Returns a future that completes when standard input is closed. The reader thread cannot be cancelled and runs until then.
+/// Returns a future that completes when standard input is closed. The reader thread cannot be cancelled and
+/// runs until then.
 pub fn input_closed() -> io::Result<impl Future<Output = ()>> {
     let (sender, receiver) = oneshot::channel::<()>();
     std::thread::Builder::new().name("input".to_owned()).spawn(move || {

@@ -43,7 +43,8 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
                 }
                 _ => Err("it has not announced a usable HTTP address".to_owned()),
             };
-            // The address may point to the wrong node. For example, 127.0.0.1 is a different node on every machine.
+            // The address may point to the wrong node. For example, 127.0.0.1 is a different node on every
+            // machine.
             let report = report.and_then(|report| {
                 if report.about.node == name {
                     Ok(report)
@@ -60,7 +61,8 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
     Ok(Survey { cluster, nodes: nodes.into_iter().map(|(_, node)| node).collect() })
 }
 
-/// Fetches the node's status. Rejects a node from another cluster, which may have the same address and name as a member.
+/// Fetches the node's status. Rejects a node from another cluster, which may have the same address and name
+/// as a member.
 async fn status_within(node: &Client, (name, identity): (String, Option<String>)) -> Result<Report, String> {
     let theirs = node.cluster().await?;
     if theirs.cluster != name || identity.zip(theirs.identity).is_some_and(|(ours, theirs)| ours != theirs) {
@@ -74,6 +76,8 @@ pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>, String> {
     let mut client = client.clone();
     client.response_timeout = STATUS_TIMEOUT;
     let Survey { cluster, mut nodes } = survey(&client).await?;
-    nodes.retain(|node| cluster.members.iter().any(|member| member.name == node.name && member.status != "joining"));
+    nodes.retain(|node| {
+        cluster.members.iter().any(|member| member.name == node.name && member.status != "joining")
+    });
     Ok(nodes)
 }

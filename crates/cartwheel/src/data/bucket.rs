@@ -147,7 +147,8 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
         }
         Command::Delete { target: args, yes } => {
             let target = args.find(client).await?;
-            // A deleted bucket leaves no trace, so running the command twice could resolve the name to a second bucket and delete that too.
+            // A deleted bucket leaves no trace, so running the command twice could resolve the name to a
+            // second bucket and delete that too.
             if yes && args.names.reading.is_none() && target != args.names.literal(&args.bucket) {
                 let words = target.in_words();
                 return Err(format!("nothing was deleted; if you mean {words}, add --names printed"));
@@ -177,7 +178,8 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
     print_success(&if json { to_json(&report) } else { text })
 }
 
-/// Deletes the keys first and the properties last, because the properties determine where the keys are stored.
+/// Deletes the keys first and the properties last, because the properties determine where the keys are
+/// stored.
 async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize, String> {
     let mut size = BucketSize::default();
     let deleted = add_pages(Pages::new(client, "delete", target.request()), "deleted", &mut size).await;
@@ -204,7 +206,8 @@ async fn add_pages(mut pages: Pages<'_>, verb: &str, size: &mut BucketSize) -> R
     Ok(())
 }
 
-/// Prints the names and returns their count. On failure the JSON array is left unterminated, so that it cannot be mistaken for the full list.
+/// Prints the names and returns their count. On failure the JSON array is left unterminated, so that it
+/// cannot be mistaken for the full list.
 async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<u64, String> {
     let bar =
         if io::stdout().is_terminal() { ProgressBar::hidden() } else { spinner("{human_pos} names listed") };

@@ -9,7 +9,8 @@ use crate::common::survey::{NodeSurvey, members};
 /// How long a listing waits for hints to be delivered to running members.
 const HINT_WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// Returns the reasons why a listing could currently miss acknowledged keys. A listing queries only one replica of each key, which may be behind.
+/// Returns the reasons why a listing could currently miss acknowledged keys. A listing queries only one
+/// replica of each key, which may be behind.
 pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
     let began = Instant::now();
     let bar = spinner("waiting for hints to be delivered");
@@ -21,8 +22,9 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
         let mut doubts = Vec::new();
         for NodeSurvey { name, report, .. } in &nodes {
             // A listing does not query a replica that is down.
-            let hints =
-                report.iter().flat_map(|report| report.hints.iter().filter(|hint| !report.down.contains(&hint.home)));
+            let hints = report
+                .iter()
+                .flat_map(|report| report.hints.iter().filter(|hint| !report.down.contains(&hint.home)));
             doubts.extend(
                 hints.filter(|hint| hint.keys > 0).map(|hint| {
                     format!("{name} has {} for {}", counted(hint.keys as usize, "hint"), hint.home)
@@ -42,6 +44,8 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
 pub fn warn_of_missed_keys(doubts: &[String]) {
     if !doubts.is_empty() {
         let doubts = doubts.join("; ");
-        print_progress(&format!("cartwheel: warning: keys that a replica has missed may be omitted: {doubts}"));
+        print_progress(&format!(
+            "cartwheel: warning: keys that a replica has missed may be omitted: {doubts}"
+        ));
     }
 }

@@ -59,8 +59,11 @@ pub async fn run(client: &Client, file: Writer, mut args: Args, json: bool) -> R
     let Exported { keys, buckets, types, bytes, .. } = exported;
     let keys = counted(keys as usize, "key");
     let buckets = counted(buckets, "bucket");
-    let text =
-        format!("exported {keys} from {buckets}, and {}: {}", counted(types, "bucket type"), HumanBytes(bytes));
+    let text = format!(
+        "exported {keys} from {buckets}, and {}: {}",
+        counted(types, "bucket type"),
+        HumanBytes(bytes)
+    );
     let text = if json { to_json(&exported) } else { text };
     let is_output_taken = is_standard_stream(&args.file) || args.file.as_os_str() == "/dev/stdout";
     if is_output_taken {

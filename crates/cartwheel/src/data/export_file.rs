@@ -1,4 +1,5 @@
-//! The export file format. Each line is a JSON object: first the header, then the properties, then the keys, and finally the key count.
+//! The export file format. Each line is a JSON object: first the header, then the properties, then the keys,
+//! and finally the key count.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
@@ -11,7 +12,7 @@ use serde_json::{Value, json};
 use tempfile::TempPath;
 
 use crate::common::files::{
-    Readers, resolve_links, cannot_write, directory, is_replaceable, open_in_place, temporary_for,
+    Readers, cannot_write, directory, is_replaceable, open_in_place, resolve_links, temporary_for,
 };
 
 const FORMAT: u64 = 1;
@@ -90,7 +91,8 @@ pub struct Reader {
     pub bytes_read: u64,
     /// The number of the last line that was read.
     pub line: u64,
-    /// The number of keys since the header, or `None` if a header must come next. Exports can be concatenated.
+    /// The number of keys since the header, or `None` if a header must come next. Exports can be
+    /// concatenated.
     keys: Option<u64>,
     has_header: bool,
 }
@@ -133,9 +135,7 @@ impl Reader {
                 (0, None) if self.has_header => return Ok(None),
                 (0, None) => return Err(format!("{} is empty", self.name)),
                 (0, Some(_)) => {
-                    return Err(
-                        self.at(self.line, "the file is truncated: it ends without `exported_keys`")
-                    );
+                    return Err(self.at(self.line, "the file is truncated: it ends without `exported_keys`"));
                 }
                 _ => {}
             }
@@ -199,9 +199,8 @@ fn check_header(text: &[u8]) -> Result<(), String> {
         (
             _,
             [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [0xfd, b'7', b'z', ..] | [b'P', b'K', 3, ..],
-        ) => {
-            "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`".to_owned()
-        }
+        ) => "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`"
+            .to_owned(),
         (_, b"{") => "each JSON object must be on one line; reformat the file with `jq -c .`".to_owned(),
         (_, [b'{', ..]) if text.contains(&b'\r') => {
             "the lines end with a bare CR; expected LF or CRLF".to_owned()

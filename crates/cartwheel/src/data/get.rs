@@ -73,7 +73,8 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
     }
 }
 
-/// Reads the key as a data type. Returns `None` if it is not one, which can happen because a plain value may have a data type's content type.
+/// Reads the key as a data type. Returns `None` if it is not one, which can happen because a plain value may
+/// have a data type's content type.
 pub async fn read_data_type(
     client: &Client,
     target: &Target,
@@ -92,7 +93,8 @@ pub async fn read_data_type(
     }
 }
 
-/// Writes the raw bytes to a file or pipe, but escapes them for a terminal, which could interpret them as control sequences.
+/// Writes the raw bytes to a file or pipe, but escapes them for a terminal, which could interpret them as
+/// control sequences.
 fn print_value(value: &[u8]) -> Result<(), String> {
     let mut out = io::stdout().lock();
     let written = if out.is_terminal() {

@@ -1,4 +1,5 @@
-//! `cartwheel import` merges an export file into a cluster. It stops at the first invalid line, after importing all earlier lines.
+//! `cartwheel import` merges an export file into a cluster. It stops at the first invalid line, after
+//! importing all earlier lines.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -146,13 +147,16 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Applies the properties from the file to a bucket or bucket type, unless it already has properties, which this cluster's clients may rely on.
+    /// Applies the properties from the file to a bucket or bucket type, unless it already has properties,
+    /// which this cluster's clients may rely on.
     async fn merge_props(&mut self, line: PropsLine, known: &mut Vec<PropsLine>) -> Result<(), Stop> {
         let owner = match &line.bucket {
             Some(bucket) => format!("bucket {}", bucket_name(&line.bucket_type, bucket)),
             None => format!("bucket type {}", line.bucket_type),
         };
-        let own = known.iter().rfind(|entry| (&entry.bucket_type, &entry.bucket) == (&line.bucket_type, &line.bucket));
+        let own = known
+            .iter()
+            .rfind(|entry| (&entry.bucket_type, &entry.bucket) == (&line.bucket_type, &line.bucket));
         let refuse = |why: String| Stop::BadLine(self.file.at(self.file.line, &format!("{owner}: {why}")));
         let needs_activation = line.active == Some(true) && own.is_none_or(|own| own.active == Some(false));
         let needs_change = own.is_none() || needs_activation;

@@ -1,6 +1,8 @@
 //! Resolution of bucket and key names given on the command line.
 //!
-//! Commands print names as `TYPE/BUCKET` and with escapes, but a name can itself contain slashes and backslashes. A name is therefore taken literally, unless the cluster has nothing with that literal name and does have something that prints that way.
+//! Commands print names as `TYPE/BUCKET` and with escapes, but a name can itself contain slashes and
+//! backslashes. A name is therefore taken literally, unless the cluster has nothing with that literal name
+//! and does have something that prints that way.
 
 use std::ffi::OsString;
 use std::fmt;
@@ -53,7 +55,8 @@ impl NameArgs {
         Bucket { bucket_type, name: name.clone() }
     }
 
-    /// Returns the buckets that `name` could refer to. The first one that exists wins, with the first entry as the default.
+    /// Returns the buckets that `name` could refer to. The first one that exists wins, with the first entry
+    /// as the default.
     pub fn buckets(&self, name: &UserBytes) -> Vec<Bucket> {
         let literal = self.literal(name);
         let whole = Bucket { bucket_type: unescaped(&literal.bucket_type), name: unescaped(name) };
@@ -66,7 +69,8 @@ impl NameArgs {
         self.choose(vec![name.clone(), unescaped(name)])
     }
 
-    /// Like [`Self::meanings`], for a key prefix. A prefix can have doubled backslashes because of an unprintable byte later in the key.
+    /// Like [`Self::meanings`], for a key prefix. A prefix can have doubled backslashes because of an
+    /// unprintable byte later in the key.
     pub fn prefixes(&self, prefix: &UserBytes) -> Vec<UserBytes> {
         let printed = str::from_utf8(&prefix.0).ok().and_then(unescape).map(UserBytes);
         self.choose([prefix.clone()].into_iter().chain(printed).collect())
@@ -97,7 +101,8 @@ impl NameArgs {
 /// Chooses among the interpretations of a name. The first is the literal one, which wins in case of doubt.
 pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<Presence, String>) -> T {
     let search = async {
-        // The literal interpretation is checked last, because a query for an unknown type returns without running a listing.
+        // The literal interpretation is checked last, because a query for an unknown type returns without
+        // running a listing.
         for (index, printed) in meanings.iter().enumerate().skip(1) {
             if presence(printed).await? == Presence::Present {
                 let is_free = matches!(presence(&meanings[0]).await?, Presence::Absent | Presence::NoType);
@@ -131,7 +136,8 @@ pub fn warn(text: &str) {
 }
 
 impl Bucket {
-    /// Splits the name at the first slash. Returns `None` for the default type or an empty name, which no command prints.
+    /// Splits the name at the first slash. Returns `None` for the default type or an empty name, which no
+    /// command prints.
     fn split(&self) -> Option<Self> {
         let slash = self.name.0.iter().position(|byte| *byte == b'/')?;
         let split = Self { bucket_type: self.name.0[..slash].into(), name: self.name.0[slash + 1..].into() };
@@ -153,13 +159,15 @@ impl Bucket {
             return Ok(found);
         }
         let response = client.send(Method::GET, "/cartwheel/props", bytes::Bytes::new()).await?;
-        let is_own =
-            |line: &PropsLine| line.bucket_type == self.bucket_type && line.bucket.as_ref() == Some(&self.name);
+        let is_own = |line: &PropsLine| {
+            line.bucket_type == self.bucket_type && line.bucket.as_ref() == Some(&self.name)
+        };
         let has_props = response.status() != 403 && client.decode::<Vec<_>>(&response)?.iter().any(is_own);
         Ok(if has_props { Presence::Present } else { found })
     }
 
-    /// Describes the bucket unambiguously. Unlike the printed name, this distinguishes the type from a part of the name.
+    /// Describes the bucket unambiguously. Unlike the printed name, this distinguishes the type from a part
+    /// of the name.
     pub fn in_words(&self) -> String {
         format!("bucket {} of type {}", self.name, self.bucket_type)
     }
@@ -175,7 +183,8 @@ impl fmt::Display for Bucket {
     }
 }
 
-/// Reverses the escaping in a printed name. A name that no command could have printed with escapes is returned unchanged.
+/// Reverses the escaping in a printed name. A name that no command could have printed with escapes is
+/// returned unchanged.
 fn unescaped(name: &UserBytes) -> UserBytes {
     let is_printed_so = |raw: &UserBytes| {
         [raw.to_string(), raw.0.escape_ascii().to_string(), as_text(&String::from_utf8_lossy(&raw.0))]

@@ -94,21 +94,24 @@ impl KeyArgs {
         if self.names.reading.is_none() && found != self.literal() {
             let key = &found.name;
             let bucket = found.bucket.in_words();
-            warn(&format!(
-                "the names are read as printed: {key} in {bucket}; use --names to override"
-            ));
+            warn(&format!("the names are read as printed: {key} in {bucket}; use --names to override"));
         }
         found
     }
 
-    /// Warns before creating a bucket whose name starts with a type. That is rarely intended, and it shadows the typed bucket from then on.
+    /// Warns before creating a bucket whose name starts with a type. That is rarely intended, and it shadows
+    /// the typed bucket from then on.
     pub async fn warn_of_new_lookalike(&self, client: &Client, Target { bucket, .. }: &Target) {
         if let Some(typed) = self.names.buckets(&self.bucket).pop()
             && typed.bucket_type != bucket.bucket_type
             && matches!(typed.presence(client).await, Ok(Presence::Absent | Presence::Present))
             && bucket.presence(client).await == Ok(Presence::Absent)
         {
-            warn(&format!("this creates {}; --names printed selects {}", bucket.in_words(), typed.in_words()));
+            warn(&format!(
+                "this creates {}; --names printed selects {}",
+                bucket.in_words(),
+                typed.in_words()
+            ));
         }
     }
 }
@@ -145,7 +148,9 @@ impl Target {
         Object::of(client, &self.send_get(client, query).await?)
     }
 
-    /// Reads the versions that a delete must replace. A delete is a write, so one replica suffices if R nodes are unreachable. Returns `None` if the node does not return the key, for example because the user only has permission to delete.
+    /// Reads the versions that a delete must replace. A delete is a write, so one replica suffices if R nodes
+    /// are unreachable. Returns `None` if the node does not return the key, for example because the user only
+    /// has permission to delete.
     pub async fn read_for_delete(&self, client: &Client) -> Result<Option<Object>, String> {
         let mut response = self.send_get(client, "?fill=never").await?;
         if response.status() == 503 && ErrorCode::of_response(&response) == ErrorCode::QuorumUnmet {

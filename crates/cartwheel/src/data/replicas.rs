@@ -38,7 +38,8 @@ pub fn run(args: &Args) -> CommandResult {
     }))
 }
 
-/// Returns the report for the first interpretation of the names that has versions. Avoids gets, which would trigger read repair.
+/// Returns the report for the first interpretation of the names that has versions. Avoids gets, which would
+/// trigger read repair.
 async fn find(
     node: &client::Client,
     Args { bucket, name, names, .. }: &Args,
@@ -77,8 +78,10 @@ fn text(report: &ObjectReport) -> String {
         let state = if version.is_current { "current" } else { "replaced" };
         versions.row(&[&format!("v{number}"), &state, dot, &list(past), written_at, bytes, &value(version)]);
     }
-    let errors =
-        report.replicas.iter().filter_map(|replica| Some(format!("\n  {}: {}", replica.node, replica.error.as_ref()?)));
+    let errors = report
+        .replicas
+        .iter()
+        .filter_map(|replica| Some(format!("\n  {}: {}", replica.node, replica.error.as_ref()?)));
     let versions = if versions.is_empty() { String::new() } else { format!("{versions}\n\n") };
     format!("{key}, partition {partition}\n\n{replicas}\n\n{versions}{verdict}{}", errors.collect::<String>())
 }

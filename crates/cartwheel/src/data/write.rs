@@ -1,4 +1,5 @@
-//! `cartwheel put` and `cartwheel delete`. Both replace only the versions that they have read, so a concurrent write survives.
+//! `cartwheel put` and `cartwheel delete`. Both replace only the versions that they have read, so a
+//! concurrent write survives.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -43,7 +44,8 @@ pub struct PutArgs {
     /// Expire the value after this many seconds; 0 means no expiry. Defaults to the bucket's setting.
     #[arg(long, value_name = "SECONDS")]
     ttl: Option<u32>,
-    /// Write without reading the key first. If the bucket allows siblings, an existing value is kept as a sibling.
+    /// Write without reading the key first. If the bucket allows siblings, an existing value is kept as a
+    /// sibling.
     #[arg(long, conflicts_with = "vclock")]
     blind: bool,
     #[command(flatten)]

@@ -1,6 +1,8 @@
 //! `cartwheel admin` provides the commands of `riak admin`, for existing scripts and for users who know them.
 //!
-//! Arguments, output and exit status match Riak's: results go to standard output, and the exit status is 0 on success and 1 on failure. Riak runs these commands on the node's machine, whereas here they are sent over HTTP, as with `cartwheel cluster`.
+//! Arguments, output and exit status match Riak's: results go to standard output, and the exit status is 0 on
+//! success and 1 on failure. Riak runs these commands on the node's machine, whereas here they are sent over
+//! HTTP, as with `cartwheel cluster`.
 
 mod arguments;
 mod bucket_type;

@@ -41,7 +41,9 @@ fn describe(
 ) -> String {
     let mut text = format!("is a backup of node {:?} of cluster {:?}. ", owner.node, owner.cluster);
     text += &match records {
-        Some(records) => format!("Its files are intact and contain {}.", counted(*records as usize, "record")),
+        Some(records) => {
+            format!("Its files are intact and contain {}.", counted(*records as usize, "record"))
+        }
         None => "Its tables are intact. It has format 1, so only `cartwheel restore` checks the rest.".into(),
     };
     if *damaged_records > 0 {

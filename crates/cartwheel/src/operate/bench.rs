@@ -54,7 +54,8 @@ pub struct Args {
     /// Time limit for the load phase; the run uses whatever has been loaded by then.
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = parse_duration)]
     load_time_max: Duration,
-    /// Process IDs of the servers whose CPU time to measure. Defaults to the processes listening on the target's ports.
+    /// Process IDs of the servers whose CPU time to measure. Defaults to the processes listening on the
+    /// target's ports.
     #[arg(long, value_delimiter = ',', conflicts_with = "compare", value_parser = value_parser!(i32).range(1..))]
     pid: Vec<i32>,
     /// Exit with status 1 if more than this percentage of operations fail.
@@ -70,13 +71,15 @@ pub struct Args {
 
 #[derive(clap::Args)]
 struct RequestOptions {
-    /// Operation mix: a YCSB workload (a to f), or weights for read, update, insert, scan and modify, such as read=90,update=10.
+    /// Operation mix: a YCSB workload (a to f), or weights for read, update, insert, scan and modify, such as
+    /// read=90,update=10.
     #[arg(long, short, default_value = "a")]
     workload: Workload,
     /// Key distribution: uniform, zipfian, latest or sequential. Defaults to the workload's distribution.
     #[arg(long)]
     keys: Option<Popularity>,
-    /// Value size in bytes: fixed (1024), uniform (100..=2000) or weighted (100:9,100000:1 makes nine in ten values 100 bytes).
+    /// Value size in bytes: fixed (1024), uniform (100..=2000) or weighted (100:9,100000:1 makes nine in ten
+    /// values 100 bytes).
     #[arg(long, value_name = "BYTES", default_value = "1024")]
     value_size: Sizes,
     /// Initial number of records.
@@ -95,7 +98,8 @@ struct Pace {
     /// Maximum number of requests in flight per connection.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=10_000))]
     pipeline: u32,
-    /// Target rate in operations per second (open loop). By default each client sends its next request as soon as it gets a response.
+    /// Target rate in operations per second (open loop). By default each client sends its next request as
+    /// soon as it gets a response.
     #[arg(long, value_parser = rate)]
     rate: Option<f64>,
     /// How long to measure, after the warm-up.

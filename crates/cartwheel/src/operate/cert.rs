@@ -1,6 +1,8 @@
-//! `cartwheel cert` creates a certificate authority for tests and small clusters, and issues certificates from it.
+//! `cartwheel cert` creates a certificate authority for tests and small clusters, and issues certificates
+//! from it.
 //!
-//! A node certificate contains the node's name, which peers verify, and the hosts that clients use to reach it. A client certificate contains the user's name but no DNS name, so a client cannot impersonate a node.
+//! A node certificate contains the node's name, which peers verify, and the hosts that clients use to reach
+//! it. A client certificate contains the user's name but no DNS name, so a client cannot impersonate a node.
 
 mod authority;
 mod verify;

@@ -50,7 +50,8 @@ enum Command {
     Ready,
     /// Check whether a member can be stopped safely.
     ///
-    /// A member is safe to stop if no key would lose its quorum or its last copy. The check assumes the default quorum, a majority of a key's primary replicas.
+    /// A member is safe to stop if no key would lose its quorum or its last copy. The check assumes the
+    /// default quorum, a majority of a key's primary replicas.
     ///
     /// Exit status: 0 if the member can be stopped, 1 if not, in which case the output says what to wait for.
     OkToStop(ok_to_stop::Args),
@@ -74,7 +75,8 @@ enum Command {
         name: String,
         /// Name of the replacement node.
         with: String,
-        /// Declare the member dead: do not wait for it, and never accept its data again. The replacement fetches the data from the other members.
+        /// Declare the member dead: do not wait for it, and never accept its data again. The replacement
+        /// fetches the data from the other members.
         #[arg(long)]
         dead: bool,
     },
@@ -103,7 +105,8 @@ enum Command {
         plan: Option<String>,
         /// Commit even if a required node is unreachable or the data would not fit.
         ///
-        /// The change then waits for that node or for disk space. While n is being raised, this also allows removing a partition's last primary replica.
+        /// The change then waits for that node or for disk space. While n is being raised, this also allows
+        /// removing a partition's last primary replica.
         #[arg(long)]
         force: bool,
     },
@@ -116,7 +119,8 @@ enum Command {
     ///
     /// Nodes that it added leave again, leaving members stay, and n keeps its old value.
     Cancel {
-        /// Node added by the change that will never run again; it is removed along with any data that it holds.
+        /// Node added by the change that will never run again; it is removed along with any data that it
+        /// holds.
         #[arg(long, value_name = "NAME")]
         dead: Vec<String>,
     },

@@ -12,7 +12,8 @@ use crate::common::output::{CommandResult, print_line, print_success, report_bad
 pub enum Command {
     /// Check whether a node would start with each file, and print any errors.
     ///
-    /// A certificate that peers or clients would reject is also an error. Environment overrides, such as CARTWHEEL_SET_HTTP, apply as they do for a node.
+    /// A certificate that peers or clients would reject is also an error. Environment overrides, such as
+    /// CARTWHEEL_SET_HTTP, apply as they do for a node.
     ///
     /// Exit status: 0 if all files are valid, 2 otherwise.
     Check {
@@ -58,7 +59,9 @@ fn check(path: &Path) -> Result<String, String> {
     let cluster = &file.cluster;
     let founders = file.members.len();
     let role = if file.is_founder() { "a founding member" } else { "a joining node" };
-    Ok(format!("{path}: good; node {node}, {role} of cluster {cluster}, which has {founders} founding members"))
+    Ok(format!(
+        "{path}: good; node {node}, {role} of cluster {cluster}, which has {founders} founding members"
+    ))
 }
 
 /// Returns the example file from the documentation.

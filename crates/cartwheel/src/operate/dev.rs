@@ -1,4 +1,5 @@
-//! `cartwheel dev` runs a local cluster. Each node is a separate process, so that it can be killed individually.
+//! `cartwheel dev` runs a local cluster. Each node is a separate process, so that it can be killed
+//! individually.
 
 mod child;
 mod layout;
@@ -46,7 +47,8 @@ pub struct Args {
 
 #[derive(clap::Args)]
 struct Data {
-    /// Directory for the nodes' configuration, data and logs. Without a subcommand, an existing cluster there is restarted.
+    /// Directory for the nodes' configuration, data and logs. Without a subcommand, an existing cluster there
+    /// is restarted.
     #[arg(long, default_value = "cartwheel-dev")]
     data: PathBuf,
 }
@@ -171,7 +173,11 @@ impl Cluster<'_> {
     async fn watch_exits(&mut self, restart: bool) {
         while let Some(Exit { index, pid, description }) = self.next_exit().await {
             let node = &self.nodes[index];
-            print_line(&format!("{} (pid {pid}) {description}; its log is {}", node.name, node.log.display()));
+            print_line(&format!(
+                "{} (pid {pid}) {description}; its log is {}",
+                node.name,
+                node.log.display()
+            ));
             if !restart {
                 print_line(&format!("  start it again with: {}", node.command()));
                 continue;

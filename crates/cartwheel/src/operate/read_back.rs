@@ -36,7 +36,9 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
         bar.inc(1);
         records += 1;
         let is_chosen = bucket.is_empty()
-            || chosen.iter().any(|wanted| wanted.bucket_type.0 == key.bucket_type() && wanted.name.0 == key.bucket());
+            || chosen
+                .iter()
+                .any(|wanted| wanted.bucket_type.0 == key.bucket_type() && wanted.name.0 == key.bucket());
         let (count, what) = match novelty {
             Novelty::NewKey if is_chosen => (&mut new_keys, "missing"),
             Novelty::NewVersion if is_chosen => (&mut new_versions, "differs"),
@@ -81,7 +83,8 @@ fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucke
         let _bar = spinner("looking for the buckets");
         cartwheel_node::preview_read_back(settings, old, |key, _| {
             present.insert((key.bucket_type().to_vec(), key.bucket().to_vec()));
-        }).map_err(|error| error.to_string())?;
+        })
+        .map_err(|error| error.to_string())?;
     }
     let matching = |meant: &Bucket| -> Vec<Bucket> {
         let all = present

@@ -26,7 +26,9 @@ pub struct Args {
     config: PathBuf,
     /// Restore into a new cluster with this name, for example for testing.
     ///
-    /// NAME must match `cluster` in the configuration file. Restore every node with the same NAME; node names stay the same. The new cluster gets its own identity, so its nodes and those of the original cluster never accept each other. They connect only to the members in their configuration.
+    /// NAME must match `cluster` in the configuration file. Restore every node with the same NAME; node names
+    /// stay the same. The new cluster gets its own identity, so its nodes and those of the original cluster
+    /// never accept each other. They connect only to the members in their configuration.
     #[arg(long = "as", value_name = "NAME")]
     as_another: Option<String>,
 }

@@ -23,7 +23,8 @@ pub struct Args {
     /// The node's configuration file (TOML).
     #[arg(long)]
     config: PathBuf,
-    /// Stop the node, as on SIGTERM, when standard input is closed. `cartwheel dev` holds the other end of the pipe, so that its nodes stop even if it crashes.
+    /// Stop the node, as on SIGTERM, when standard input is closed. `cartwheel dev` holds the other end of
+    /// the pipe, so that its nodes stop even if it crashes.
     #[arg(long, hide = true)]
     stop_with_input: bool,
 }
@@ -52,7 +53,8 @@ pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
 /// The environment variable that sets the number of threads that serve connections.
 const NETWORK_THREADS: &str = "TOKIO_WORKER_THREADS";
 
-/// Returns the number of threads that serve connections, leaving two cores for the store and the flight recorder. With fewer threads, more requests stay on one thread, which makes them cheaper.
+/// Returns the number of threads that serve connections, leaving two cores for the store and the flight
+/// recorder. With fewer threads, more requests stay on one thread, which makes them cheaper.
 fn network_threads() -> usize {
     std::thread::available_parallelism().map_or(1, |cores| cores.get().saturating_sub(2).max(1))
 }
@@ -95,11 +97,12 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                 tracing::info!(node, http = %running.http, https, pb, peer = %running.peer, "started");
                 match running.run_until(stop.as_mut()).await {
                     Ok(()) => break,
-                    Err(RunError::Outdated { seen, number }) => match quarantine_data(&settings, seen, number)
-                    {
-                        Ok(()) => continue,
-                        Err(error) => return stopped_with_error(&node, &error),
-                    },
+                    Err(RunError::Outdated { seen, number }) => {
+                        match quarantine_data(&settings, seen, number) {
+                            Ok(()) => continue,
+                            Err(error) => return stopped_with_error(&node, &error),
+                        }
+                    }
                     Err(RunError::Gone { name, members }) => match cartwheel_node::set_aside(&settings) {
                         Ok(old) => {
                             tracing::info!(node, name, old = %old.display(), "this name has left the cluster; requesting to join as a new member");
@@ -147,7 +150,8 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Copies whatever is readable out of a damaged store. In the meantime, the node tells clients why it is unavailable.
+/// Copies whatever is readable out of a damaged store. In the meantime, the node tells clients why it is
+/// unavailable.
 async fn rebuild(settings: &Settings) -> Result<String, StartError> {
     let stopped_node = settings.clone();
     let rebuild = tokio::task::spawn_blocking(move || cartwheel_node::rebuild(&stopped_node));
@@ -193,14 +197,16 @@ fn stop(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Starts logging to standard error. `RUST_LOG` overrides the default filter. A dedicated thread writes the lines, so that a stalled reader cannot block the node. Dropping the guard flushes the remaining lines.
+/// Starts logging to standard error. `RUST_LOG` overrides the default filter. A dedicated thread writes the
+/// lines, so that a stalled reader cannot block the node. Dropping the guard flushes the remaining lines.
 fn start_log(format: LogFormat) -> WorkerGuard {
     const WAITING_LINES_MAX: usize = 10_000;
     let filter =
         EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(format!("info,{LOG_FILTER}")));
     let writer = NonBlockingBuilder::default().buffered_lines_limit(WAITING_LINES_MAX).thread_name("log");
     let (writer, guard) = writer.finish(std::io::stderr());
-    // A line that cannot be written, for example because the disk is full, is dropped. Reporting that error on standard error would panic.
+    // A line that cannot be written, for example because the disk is full, is dropped. Reporting that error
+    // on standard error would panic.
     let log =
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).log_internal_errors(false);
     match format {

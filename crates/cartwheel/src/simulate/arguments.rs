@@ -40,7 +40,8 @@ impl SwarmArgs {
     }
 }
 
-/// Returns the parser for `--flaw`. It accepts all planted bugs, but `--help` omits those that only tests use.
+/// Returns the parser for `--flaw`. It accepts all planted bugs, but `--help` omits those that only tests
+/// use.
 pub fn flaws() -> impl TypedValueParser<Value = PlantedBug> {
     let shown = PlantedBug::shown().map(|bug| PossibleValue::new(bug.name()));
     let hidden = Flaw::NOT_SHOWN.iter().map(|flaw| PossibleValue::new(flaw.name()).hide(true));

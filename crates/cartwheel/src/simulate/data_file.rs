@@ -9,7 +9,7 @@ use tempfile::NamedTempFile;
 
 use self::frame::{Cell, Column, Frame, Metadata};
 use crate::common::files::{
-    Readers, resolve_links, cannot_write, check_is_not_input, directory, temporary_for,
+    Readers, cannot_write, check_is_not_input, directory, resolve_links, temporary_for,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,8 @@ pub fn write(frame: &Frame, path: &Path, force: bool) -> Result<(), String> {
     file.finish(force)
 }
 
-/// A table that is being written. Rows go to a temporary file in the same directory, which finally replaces the file at `path`.
+/// A table that is being written. Rows go to a temporary file in the same directory, which finally replaces
+/// the file at `path`.
 pub struct TableFile {
     path: PathBuf,
     file: NamedTempFile,

@@ -1,4 +1,5 @@
-//! `cartwheel explore` serves the page for a run, and reruns the scenario with the changes that the page requests.
+//! `cartwheel explore` serves the page for a run, and reruns the scenario with the changes that the page
+//! requests.
 
 mod changes;
 mod explorer;
@@ -29,7 +30,8 @@ pub struct Args {
     seed: Option<u64>,
     /// Plant a known bug in every node to see its effects.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
+    /// accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// Port to listen on at 127.0.0.1. Defaults to any free port.
@@ -59,7 +61,8 @@ pub fn run(args: Args) -> CommandResult {
         let recorded = scenario.run_recorded(seed);
         (listed.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), recorded)
     });
-    let faults = listed.fault.iter().map(|fault| json!({ "name": fault_name(fault), "at": fault.at().ns() / 1_000 }));
+    let faults =
+        listed.fault.iter().map(|fault| json!({ "name": fault_name(fault), "at": fault.at().ns() / 1_000 }));
     let mut page = Vec::new();
     Page {
         window: &format!("{}, seed {seed}", report.scenario),

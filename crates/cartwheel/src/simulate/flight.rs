@@ -100,7 +100,8 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
     Ok(ExitCode::from(u8::from(all.iter().any(ReplayedBoot::differs))))
 }
 
-/// Returns the keys that the argument could refer to. `carts/cart-1` is a bucket and a key, optionally preceded by a bucket type.
+/// Returns the keys that the argument could refer to. `carts/cart-1` is a bucket and a key, optionally
+/// preceded by a bucket type.
 fn possible_keys(query: &str) -> Result<Vec<Key>, String> {
     let words: Vec<&[u8]> = query.splitn(3, '/').map(str::as_bytes).collect();
     match words[..] {

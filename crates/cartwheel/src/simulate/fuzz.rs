@@ -59,12 +59,15 @@ pub struct Args {
     keep_going: bool,
     /// Plant a known bug in every node to check that the simulator finds it.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
+    /// accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// Use coverage-guided fuzzing, with the corpus in this directory.
     ///
-    /// Each run that reaches something new is saved as a scenario file. After the first 64 seeds, half of the seeds mutate the faults, settings and workload of a saved run, so a seed's run depends on the runs before it.
+    /// Each run that reaches something new is saved as a scenario file. After the first 64 seeds, half of the
+    /// seeds mutate the faults, settings and workload of a saved run, so a seed's run depends on the runs
+    /// before it.
     #[arg(long, value_name = "DIR", conflicts_with = "swarm")]
     corpus: Option<PathBuf>,
     /// Directory for failures; the first seed of each group is shrunk to a small scenario file there.
@@ -88,12 +91,14 @@ pub struct Args {
     github: bool,
     /// Only print one `SEED DIGEST` line per seed, in seed order.
     ///
-    /// The total number of uses of each exemption (a known limit that excuses a violation) goes to standard error.
+    /// The total number of uses of each exemption (a known limit that excuses a violation) goes to standard
+    /// error.
     #[arg(long, conflicts_with = "json")]
     digests: bool,
     /// Also print each checker's verdict, the speed, and coverage gaps.
     ///
-    /// Coverage gaps are counters that stayed at 0 in all runs, protocol states that no run reached, and pairs of features that never coincided on one key or at one moment.
+    /// Coverage gaps are counters that stayed at 0 in all runs, protocol states that no run reached, and
+    /// pairs of features that never coincided on one key or at one moment.
     #[arg(long)]
     details: bool,
     /// Print the findings as JSON.
@@ -178,7 +183,8 @@ fn triage_and_write(
         |findings: &Findings<'_>| args.junit.as_deref().map_or(Ok(()), |path| junit::write(path, findings));
     let saved_corpus = corpus.zip(args.corpus.as_deref()).map(|(corpus, dir)| save_corpus(corpus, dir));
     let mut written = write_mutants(args, findings.campaign);
-    // A CI system may kill this process during triage, so the report is also written beforehand. A pipe gets only the final report.
+    // A CI system may kill this process during triage, so the report is also written beforehand. A pipe gets
+    // only the final report.
     if !findings.failures.is_empty() && args.junit.as_deref().is_some_and(files::is_replaceable) {
         written = written.and(write_junit(findings));
     }

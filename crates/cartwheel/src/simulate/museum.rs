@@ -20,12 +20,14 @@ use crate::common::output::{CommandResult, print_line, print_progress, progress_
     after_help = "Exit status: 0 if the expected oracles and the swarm find each planted bug, 1 if not, 2 on bad input."
 )]
 pub struct Args {
-    /// Directory of planted-bug scenarios, or the built-in folder `judges`. Defaults to the built-in folder `museum`.
+    /// Directory of planted-bug scenarios, or the built-in folder `judges`. Defaults to the built-in folder
+    /// `museum`.
     #[arg(long, value_name = "DIR")]
     scenarios: Option<PathBuf>,
     /// Only plant this bug.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too, if a scenario demonstrates them; see crates/core/src/flaw.rs for their names.
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
+    /// accepted too, if a scenario demonstrates them; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// Maximum number of random scenarios (the general swarm) to try per bug.
@@ -136,7 +138,8 @@ fn search(args: &Args, result: &PlantedBugResult) -> Option<SearchResult> {
 const HEADER: [&str; 7] =
     ["flaw", "oracle", "green without", "red with", "fuzz seeds", "fuzz sim s", "wall s"];
 
-/// Returns the column widths. Each row is printed as soon as its swarm search ends, so only the widths of names can be computed in advance.
+/// Returns the column widths. Each row is printed as soon as its swarm search ends, so only the widths of
+/// names can be computed in advance.
 fn widths(results: &[TimedResult]) -> [usize; 7] {
     let width = |column: usize, cell: fn(&PlantedBugResult) -> usize| {
         results.iter().map(|(result, _)| cell(result)).fold(HEADER[column].len(), usize::max)

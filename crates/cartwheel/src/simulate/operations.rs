@@ -24,7 +24,8 @@ const FIELDS: [Field; 18] = [
     ("versions", Kind::Int, |row| row.versions.into()),
     ("behind_versions", Kind::Int, |row| row.staleness.map(|staleness| staleness.versions).into()),
     ("behind_us", Kind::Int, |row| row.staleness.map(|staleness| staleness.time_us).into()),
-    // Text, because as plain numbers a single write and a list of writes would give a CSV column different types in different rows.
+    // Text, because as plain numbers a single write and a list of writes would give a CSV column different
+    // types in different rows.
     ("write", Kind::Text, |row| row.write.map(|write| write.to_string()).into()),
     ("returned", Kind::Text, |row| {
         row.returned.iter().map(ToString::to_string).reduce(|all, write| all + " " + &write).into()

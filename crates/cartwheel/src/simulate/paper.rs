@@ -99,7 +99,8 @@ struct PbsArgs {
     /// Use exponential ack, read and response latencies with this rate per millisecond.
     #[arg(long, value_name = "RATE", requires = "w_exp")]
     ars_exp: Option<f64>,
-    /// Times after the acknowledgement, in milliseconds, at which to report the probability of a consistent read. Defaults to 0,1,10.
+    /// Times after the acknowledgement, in milliseconds, at which to report the probability of a consistent
+    /// read. Defaults to 0,1,10.
     #[arg(long, value_name = "MS", value_delimiter = ',')]
     at: Vec<f64>,
     /// Number of writes per setting; the tolerances for the paper's tables assume the default.
@@ -142,7 +143,9 @@ pub fn run(args: &Args) -> CommandResult {
         _ if args.json => print_line(&to_json(&serde_json::json!({ "papers": comparisons }))),
         _ => print_line(&comparisons.iter().map(text).collect::<Vec<_>>().join("\n\n")),
     }
-    for (path, comparison) in args.plot.iter().flat_map(|path| comparisons.iter().map(move |comparison| (path, comparison))) {
+    for (path, comparison) in
+        args.plot.iter().flat_map(|path| comparisons.iter().map(move |comparison| (path, comparison)))
+    {
         files::write_plot(&plot_file(path, comparison.name), &comparison.figure)?;
     }
     Ok(ExitCode::from(u8::from(!comparisons.iter().all(Comparison::is_explained))))

@@ -19,9 +19,7 @@ use crate::common::files::{name_of_run, protect_scenario};
 use crate::common::output::{CommandResult, print_progress, print_report};
 
 #[derive(clap::Args)]
-#[command(
-    after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run."
-)]
+#[command(after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run.")]
 pub struct Args {
     /// Scenario files (TOML) or names of built-in scenarios, run one after another.
     #[arg(required = true)]
@@ -32,7 +30,8 @@ pub struct Args {
     /// Number of runs per scenario, with consecutive seeds.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     times: u64,
-    /// New or empty directory for the nodes' configuration, logs and data. Defaults to a temporary directory, which is kept if a run fails.
+    /// New or empty directory for the nodes' configuration, logs and data. Defaults to a temporary directory,
+    /// which is kept if a run fails.
     #[arg(long)]
     dir: Option<PathBuf>,
     /// Override the scenario's duration. This disables the check that the expected events happened.
@@ -53,7 +52,8 @@ pub struct Args {
     /// Write one row per client operation to this .parquet or .csv file, overwriting it if it exists.
     #[arg(long, value_name = "FILE")]
     operations: Option<PathBuf>,
-    /// Write all requests, responses and final reads to this file as a Jepsen history, overwriting it if it exists.
+    /// Write all requests, responses and final reads to this file as a Jepsen history, overwriting it if it
+    /// exists.
     #[arg(long, value_name = "FILE.edn")]
     history: Option<PathBuf>,
     /// Print each report as JSON.
@@ -109,7 +109,8 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         }
         Some(dir) => dir.clone(),
         None => {
-            let created = tempfile::tempdir().map_err(|error| format!("cannot create a temporary directory: {error}"))?;
+            let created = tempfile::tempdir()
+                .map_err(|error| format!("cannot create a temporary directory: {error}"))?;
             temporary.insert(created).path().to_owned()
         }
     };

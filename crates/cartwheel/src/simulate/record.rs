@@ -14,7 +14,8 @@ pub struct TraceArgs {
     /// Write a trace of all events to this file; does not affect the run.
     #[arg(long, value_name = "FILE")]
     pub trace: Option<PathBuf>,
-    /// Trace format. Inferred from the extension by default: .jsonl, .json (chrome), .shiviz or .log (shiviz).
+    /// Trace format. Inferred from the extension by default: .jsonl, .json (chrome), .shiviz or .log
+    /// (shiviz).
     #[arg(long, value_name = "FORMAT", requires = "trace", value_parser = formats())]
     trace_format: Option<Format>,
 }

@@ -22,7 +22,8 @@ pub struct Args {
     scenario: Option<PathBuf>,
     /// Replay flight recordings of real nodes instead of a scenario.
     ///
-    /// The directories, such as the data directories of several nodes, are searched recursively. Every input is re-executed and every output is compared with the recording.
+    /// The directories, such as the data directories of several nodes, are searched recursively. Every input
+    /// is re-executed and every output is compared with the recording.
     #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["scenario", "seed", "flaw"])]
     flight: Vec<PathBuf>,
     /// Random seed. Defaults to the seed in the file, or 1.
@@ -30,18 +31,21 @@ pub struct Args {
     seed: Option<u64>,
     /// Plant a known bug in every node to see its effects.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
+    /// accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// Simulated time at which to stop, such as 2.31s, 850ms or `1m 3s`. Defaults to the end of the run.
     ///
-    /// With --flight, either an offset from the start of the earliest recording or a date such as 2026-11-28T20:13:01.5Z.
+    /// With --flight, either an offset from the start of the earliest recording or a date such as
+    /// 2026-11-28T20:13:01.5Z.
     #[arg(long, value_name = "TIME")]
     until: Option<TimeArg>,
     /// Start time of the report or trace with --flight. Defaults to 30 s before its end.
     #[arg(long, value_name = "TIME", conflicts_with = "scenario")]
     since: Option<TimeArg>,
-    /// Show the state of this key, such as carts/cart-1. Without --flight, defaults to an overview of all keys.
+    /// Show the state of this key, such as carts/cart-1. Without --flight, defaults to an overview of all
+    /// keys.
     #[arg(long)]
     key: Option<String>,
     /// Only show this node, such as n3.

@@ -18,7 +18,8 @@ pub fn write(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> R
     Ok(())
 }
 
-/// Checks that `text`, which was written to `path`, reproduces the run of `scenario` that produced `report`. If not, prints a warning and returns the difference.
+/// Checks that `text`, which was written to `path`, reproduces the run of `scenario` that produced `report`.
+/// If not, prints a warning and returns the difference.
 pub fn check(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Option<String> {
     // A pipe cannot be read back.
     let text = if files::is_replaceable(path) { std::fs::read_to_string(path) } else { Ok(text.to_owned()) };

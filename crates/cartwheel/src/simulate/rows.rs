@@ -30,7 +30,8 @@ pub fn print_cause(cause: &Cause) {
     cause.to_string().lines().for_each(|line| print_line(&wrap(line, "     ", columns())));
 }
 
-/// Prints the cause of a failure, falling back to one of the run's violations. Prints nothing if there is neither.
+/// Prints the cause of a failure, falling back to one of the run's violations. Prints nothing if there is
+/// neither.
 pub fn print_explanation(report: &Report, cause: Option<&Cause>) {
     match cause {
         Some(cause) => print_cause(cause),
@@ -55,7 +56,8 @@ fn wrap(line: &str, indent: &str, columns: usize) -> String {
 /// Splits `line` at spaces, but keeps a number together with its unit or noun.
 fn words(line: &str) -> Box<dyn Iterator<Item = Word<'_>> + '_> {
     let is_number = |word: &str| {
-        word.ends_with(|letter: char| letter.is_ascii_digit()) && word.trim_start_matches('(').parse::<f64>().is_ok()
+        word.ends_with(|letter: char| letter.is_ascii_digit())
+            && word.trim_start_matches('(').parse::<f64>().is_ok()
     };
     let mut start = 0;
     let mut end = 0;

@@ -50,7 +50,8 @@ impl<'a> RequestFiles<'a> {
         digests.iter().map(|digest| format!("{digest:016x}")).reduce(|all, digest| all + " " + &digest)
     }
 
-    /// Attaches the scenario's request file. Makes its path absolute, so that a copy of the scenario in another folder still finds it.
+    /// Attaches the scenario's request file. Makes its path absolute, so that a copy of the scenario in
+    /// another folder still finds it.
     pub fn attach(&mut self, mut scenario: Scenario) -> Result<Scenario, String> {
         let Some(file) = &mut scenario.further.workload.file else { return Ok(scenario) };
         let path = self.folder.join(&*file);

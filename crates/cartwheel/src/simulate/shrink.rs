@@ -12,7 +12,7 @@ use cartwheel_sim::scenario::{Origin, PlantedBug};
 use serde::Serialize;
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
-use super::rows::{print_command, print_row, print_rows, print_explanation};
+use super::rows::{print_command, print_explanation, print_row, print_rows};
 use super::why::WhyArgs;
 use super::{rerun, scenario, watch};
 use crate::common::build::warn_if_slow;
@@ -24,7 +24,8 @@ use crate::common::output::{CommandResult, counted, print_progress, progress_bar
     after_help = "Exit status: 0 if a smaller scenario was written, 1 if the run does not fail, 2 on bad input."
 )]
 pub struct Args {
-    /// Failing scenario (a file or a built-in name). Defaults to the seed's random scenario (the general swarm).
+    /// Failing scenario (a file or a built-in name). Defaults to the seed's random scenario (the general
+    /// swarm).
     #[arg(long, conflicts_with = "swarm")]
     scenario: Option<PathBuf>,
     #[command(flatten)]
@@ -34,7 +35,8 @@ pub struct Args {
     seed: Option<u64>,
     /// Planted bug that causes the failure; the shrunk scenario does not fail without it.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
+    /// accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// File to write the shrunk scenario to.
@@ -95,7 +97,8 @@ pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option
     let catching = Once::new();
     let is_cut_short = Cell::new(false);
     let run = scenario.shrink_failure(seed, &|| {
-        // There is nothing to write until the first run finishes, so until then a signal may kill the process.
+        // There is nothing to write until the first run finishes, so until then a signal may kill the
+        // process.
         catching.call_once(|| _ = watch::catch_signals());
         bar.inc(1);
         is_cut_short.set(began.elapsed() >= budget || watch::signal().is_some());
@@ -103,9 +106,7 @@ pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option
     });
     bar.finish_and_clear();
     if let Some(signal) = watch::signal() {
-        print_progress(&format!(
-            "shrinking was stopped by {signal}; writing the smallest scenario so far"
-        ));
+        print_progress(&format!("shrinking was stopped by {signal}; writing the smallest scenario so far"));
     }
     Some(Shrunk { run: run?, is_cut_short: is_cut_short.get() })
 }

@@ -14,7 +14,7 @@ use cartwheel_sim::{OperationRow, Report};
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
 use super::record::{Trace, TraceArgs, write_file};
-use super::rows::{print_command, print_rows, print_explanation};
+use super::rows::{print_command, print_explanation, print_rows};
 use super::why::WhyArgs;
 use super::{history, operations, scenario, timeline};
 use crate::common::files;
@@ -77,7 +77,8 @@ pub struct OutputArgs {
     why: WhyArgs,
     /// Plant a known bug in every node to check that the simulator finds it.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are accepted too; see crates/core/src/flaw.rs for their names.
+    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
+    /// accepted too; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// Write the run and all its messages as a single HTML page. For a failure, the page opens at the cause.
@@ -89,7 +90,8 @@ pub struct OutputArgs {
     /// Write one row per client operation to this .parquet or .csv file, overwriting it if it exists.
     #[arg(long, value_name = "FILE")]
     operations: Option<PathBuf>,
-    /// Write all requests, responses and final reads to this file as a Jepsen history, overwriting it if it exists.
+    /// Write all requests, responses and final reads to this file as a Jepsen history, overwriting it if it
+    /// exists.
     #[arg(long, value_name = "FILE.edn")]
     history: Option<PathBuf>,
     #[command(flatten)]
@@ -141,7 +143,8 @@ struct Explained<'a> {
     why: Option<&'a [Sentence]>,
 }
 
-/// Runs the scenario and prints the report. `subcommand` holds the `cartwheel sim` arguments that select the scenario.
+/// Runs the scenario and prints the report. `subcommand` holds the `cartwheel sim` arguments that select the
+/// scenario.
 fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &OutputArgs) -> CommandResult {
     let options = [
         ("--flaw", output.flaw.is_some()),
@@ -158,7 +161,10 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
     let explain = || output.why.explain(&scenario, &report);
     let cause = if output.json {
         let cause = (output.why.why_seeds.is_some() || output.report.is_some()).then(explain).flatten();
-        print_line(&to_json(&Explained { report: &report, why: cause.as_ref().map(|cause| &cause.sentences[..]) }));
+        print_line(&to_json(&Explained {
+            report: &report,
+            why: cause.as_ref().map(|cause| &cause.sentences[..]),
+        }));
         cause
     } else {
         // Finding the cause can take seconds, so print the verdict first.
@@ -186,7 +192,8 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
     Ok(ExitCode::from(u8::from(!report.expectations_hold)))
 }
 
-/// Runs the scenario while writing the requested files. After a write error, that file is skipped but the run continues, because it cannot be stopped.
+/// Runs the scenario while writing the requested files. After a write error, that file is skipped but the run
+/// continues, because it cannot be stopped.
 fn run_and_write(
     scenario: &Scenario,
     seed: u64,
@@ -235,7 +242,8 @@ fn run_and_write(
     Ok((report, last_part))
 }
 
-/// Calls `run`, which publishes its simulated time through its argument. Shows a progress bar if it takes longer than [`PROGRESS_DELAY`].
+/// Calls `run`, which publishes its simulated time through its argument. Shows a progress bar if it takes
+/// longer than [`PROGRESS_DELAY`].
 pub fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
     let now_ns = AtomicU64::new(0);
     std::thread::scope(|scope| {

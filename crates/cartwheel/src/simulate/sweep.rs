@@ -51,12 +51,15 @@ enum Command {
 
 #[derive(clap::Args)]
 struct SweepArgs {
-    /// Scenario files (TOML) or names of built-in scenarios. Multiple scenarios count as one more varied setting, after all others.
+    /// Scenario files (TOML) or names of built-in scenarios. Multiple scenarios count as one more varied
+    /// setting, after all others.
     #[arg(required = true, value_name = "SCENARIO")]
     scenarios: Vec<PathBuf>,
     /// Setting to vary and its values, such as workload.cart.clients=5,10,20 (can be repeated).
     ///
-    /// PATH is the setting's path in the scenario file; a bare name refers to a setting in `cluster`. VALUES can be a range: r=1..4 (1, 2, 3) or r=1..=3. Values can be named: 'fault=none=[],crash=[{...}]'. All combinations of values are run.
+    /// PATH is the setting's path in the scenario file; a bare name refers to a setting in `cluster`. VALUES
+    /// can be a range: r=1..4 (1, 2, 3) or r=1..=3. Values can be named: 'fault=none=[],crash=[{...}]'. All
+    /// combinations of values are run.
     #[arg(long, value_name = "PATH=VALUES")]
     vary: Vec<VariedSetting>,
     /// Seeds for each combination, as FROM..TO (excluding TO) or as a count starting from 0.

@@ -29,7 +29,12 @@ pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {
     let panel = |title: &str, y, of: fn(&[TimelineEntry]) -> f64| {
         let line = |(colour, (name, report)): (usize, &(&str, &Report))| {
             let points = report.timeline[..entries.min(report.timeline.len())].chunks(per_point);
-            Series::new(name, colour, Style::Line, points.map(|chunk| (chunk[0].from_ms as f64 / 1_000.0, of(chunk))))
+            Series::new(
+                name,
+                colour,
+                Style::Line,
+                points.map(|chunk| (chunk[0].from_ms as f64 / 1_000.0, of(chunk))),
+            )
         };
         let series = runs.iter().enumerate().map(line).collect();
         Panel { title: title.into(), x_label: "simulated time (s)".into(), x: Scale::Linear, y, series }

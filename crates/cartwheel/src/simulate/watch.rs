@@ -1,4 +1,5 @@
-//! Supervision of a campaign: a graceful stop on SIGINT or SIGTERM, so that partial results can be written, and reports of slow runs.
+//! Supervision of a campaign: a graceful stop on SIGINT or SIGTERM, so that partial results can be written,
+//! and reports of slow runs.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -20,7 +21,8 @@ const SLOW: Duration = Duration::from_secs(10);
 static IS_STOPPED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 static SIGNAL: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 
-/// Makes SIGINT and SIGTERM only set a flag. A second signal does not kill the process either, because `timeout` and CI systems send two in quick succession.
+/// Makes SIGINT and SIGTERM only set a flag. A second signal does not kill the process either, because
+/// `timeout` and CI systems send two in quick succession.
 pub fn catch_signals() -> std::io::Result<()> {
     for signal in [SIGINT, SIGTERM] {
         flag::register_usize(signal, Arc::clone(&SIGNAL), signal as usize)?;
@@ -34,7 +36,8 @@ pub fn signal() -> Option<&'static str> {
     low_level::signal_name(SIGNAL.load(Ordering::SeqCst) as i32).filter(|_| IS_STOPPED.load(Ordering::SeqCst))
 }
 
-/// If a signal was received, terminates the process as that signal would have, so that shells and CI systems see that the command was stopped.
+/// If a signal was received, terminates the process as that signal would have, so that shells and CI systems
+/// see that the command was stopped.
 pub fn exit_by_signal() {
     if signal().is_some() {
         _ = low_level::emulate_default_handler(SIGNAL.load(Ordering::SeqCst) as i32);

@@ -25,9 +25,13 @@ impl WhyArgs {
         self.explain_within(scenario, report, Duration::MAX)
     }
 
-    /// Like [`Self::explain`], but omits the sentence about other seeds if they take longer than `time`. An explicit `--why-seeds` has no time limit.
+    /// Like [`Self::explain`], but omits the sentence about other seeds if they take longer than `time`. An
+    /// explicit `--why-seeds` has no time limit.
     pub fn explain_within(self, scenario: &Scenario, report: &Report, time: Duration) -> Option<Cause> {
-        let bar = progress_bar(None, "{spinner} finding the cause: {pos} runs, {elapsed}; --why-seeds 0 skips this");
+        let bar = progress_bar(
+            None,
+            "{spinner} finding the cause: {pos} runs, {elapsed}; --why-seeds 0 skips this",
+        );
         let began = Instant::now();
         let may_continue = || {
             bar.inc(1);

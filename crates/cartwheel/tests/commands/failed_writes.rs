@@ -4,7 +4,8 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::Command;
 
-/// Returns whether the command warns that the write may still take effect. If `response` is `None`, the node hangs up.
+/// Returns whether the command warns that the write may still take effect. If `response` is `None`, the node
+/// hangs up.
 fn warns(response: Option<(&str, &str)>) -> bool {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let node = listener.local_addr().unwrap().to_string();

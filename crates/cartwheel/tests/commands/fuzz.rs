@@ -10,7 +10,8 @@ use serde_json::Value;
 
 use crate::unwrapped;
 
-/// A scenario name that would escape the failures directory, with characters that are special in shells, XML and GitHub's log.
+/// A scenario name that would escape the failures directory, with characters that are special in shells, XML
+/// and GitHub's log.
 const NAME: &str = "../../cart: 100% 'sure' <1>";
 
 const FILE: &str = "my cart #1.toml";

@@ -66,7 +66,10 @@ fn a_missed_expectation_does_not_hide_the_measurements() {
     assert!(text.starts_with("verdict       green, but NOT as expected: "), "{text}");
     assert!(text.contains("expectation   FAILS  crashes: 0, at least 3\n"), "{text}");
     for text in [text, printed(&scenario, "fuzz --scenario s.toml --seeds 1 --triage 0s")] {
-        assert!(["faults", "availability", "latency"].iter().all(|label| labels(&text).contains(label)), "{text}");
+        assert!(
+            ["faults", "availability", "latency"].iter().all(|label| labels(&text).contains(label)),
+            "{text}"
+        );
     }
     let text = printed(&scenario, "shrink --scenario s.toml");
     assert!(unwrapped(&text).contains("nothing to shrink") && !text.contains("does not fail"), "{text}");

@@ -79,7 +79,10 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
         assert_eq!(kept.values(), ["kept"], "{}", path(key));
     }
     write_all(&cluster, "after");
-    assert!(!cluster.nodes.iter().any(Node::has_quarantined_data), "no restored node is mistaken for a stale copy");
+    assert!(
+        !cluster.nodes.iter().any(Node::has_quarantined_data),
+        "no restored node is mistaken for a stale copy"
+    );
 }
 
 #[test]
@@ -87,7 +90,8 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
 fn a_backup_that_is_restored_on_one_node_only_is_merged() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "before");
-    // The copy has the same boot count as the original. The node can only detect that it is stale because the other nodes remember later writes.
+    // The copy has the same boot count as the original. The node can only detect that it is stale because the
+    // other nodes remember later writes.
     cluster.nodes[1].cluster_command_output(&["backup", "old"]);
     write_all(&cluster, "after");
     cluster.nodes[1].kill();
@@ -172,7 +176,8 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
     );
 }
 
-/// Each copy has the same configuration as its original except for its own address, so it connects to the original's peers.
+/// Each copy has the same configuration as its original except for its own address, so it connects to the
+/// original's peers.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_copy_of_a_running_cluster_does_not_affect_it() {

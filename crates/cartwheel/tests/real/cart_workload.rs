@@ -131,11 +131,13 @@ impl CartWorkload {
         });
     }
 
-    /// Asserts that each node has every acknowledged write, or a later write that descends from it. Returns the number of acknowledged writes.
+    /// Asserts that each node has every acknowledged write, or a later write that descends from it. Returns
+    /// the number of acknowledged writes.
     pub fn assert_no_write_lost(self, nodes: &[&Node]) -> u64 {
         let history = self.history.into_inner().expect("the lock is not poisoned");
         let verdict = check_history(&history, &copies(nodes), &Explanations::NONE);
-        // Old versions that reappear are not checked. They are allowed if a request was executed twice, which a client cannot detect.
+        // Old versions that reappear are not checked. They are allowed if a request was executed twice, which
+        // a client cannot detect.
         assert!(verdict.lost.is_empty() && verdict.diverged.is_empty(), "{verdict:#?}");
         assert_items_present(&history, nodes[0]);
         verdict.acked_writes

@@ -51,7 +51,9 @@ pub fn wait_until_ok(what: &str, mut condition: impl FnMut() -> Result<(), Strin
     }
 }
 
-/// Returns the first of `count` consecutive free ports that no other test in this process gets. They are below the ephemeral range, so that an outgoing connection cannot take a stopped node's port before it restarts.
+/// Returns the first of `count` consecutive free ports that no other test in this process gets. They are
+/// below the ephemeral range, so that an outgoing connection cannot take a stopped node's port before it
+/// restarts.
 pub fn free_ports(count: u16) -> u16 {
     const FIRST: u16 = 18_000;
     const COUNT: u16 = 14_000;
@@ -183,8 +185,8 @@ impl Node {
         self.child.is_some()
     }
 
-    /// Returns whether the node accepts client requests and has connected to every other member. Before that, requests that need all
-    /// replicas fail.
+    /// Returns whether the node accepts client requests and has connected to every other member. Before that,
+    /// requests that need all replicas fail.
     pub fn is_connected(&self) -> bool {
         let status = self.status();
         let peers = status["peers"].as_array().expect("a list");
@@ -246,7 +248,8 @@ impl Node {
         self.get_page("status")
     }
 
-    /// Returns a JSON page of the node's admin API. Waits until the node responds, because one that quarantines its data restarts and briefly refuses connections.
+    /// Returns a JSON page of the node's admin API. Waits until the node responds, because one that
+    /// quarantines its data restarts and briefly refuses connections.
     pub fn get_page<T: serde::de::DeserializeOwned>(&self, page: &str) -> T {
         let mut response = None;
         wait_until(&format!("{} answers", self.name), || {

@@ -84,7 +84,8 @@ fn a_body_that_is_too_large_is_refused_with_the_limit() {
     let path = "/buckets/b/keys/large";
     let large = "x".repeat((8 << 20) + 1);
     let refused = send(cluster.http(0), "PUT", path, &request, &large);
-    // The node responds before it has read the whole body. A client that is still sending may not receive this response.
+    // The node responds before it has read the whole body. A client that is still sending may not receive
+    // this response.
     if let Ok(refused) = refused {
         assert_eq!(refused.status, 413);
         assert_eq!(refused.body, "body too large: body_bytes_max is 8388608 bytes\n");

@@ -1,4 +1,5 @@
-//! Damages random files on all three nodes, after writes that one of them missed. `CARTWHEEL_DAMAGE_TRIALS=0..100` selects the seeds.
+//! Damages random files on all three nodes, after writes that one of them missed.
+//! `CARTWHEEL_DAMAGE_TRIALS=0..100` selects the seeds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -21,7 +22,8 @@ const SET: &str = "/types/sets/buckets/b/datatypes/large";
 const FIRST_ELEMENTS: Range<usize> = 1_000..3_000;
 /// A checksum covers a block or a batch. Damage farther than this from a value is in a different one.
 const BLOCK_BYTES: usize = 16 << 10;
-/// A table block ends with the record that fills it. If that is the set, the block is longer by at most this much.
+/// A table block ends with the record that fills it. If that is the set, the block is longer by at most this
+/// much.
 const SET_BYTES: usize = 28 << 10;
 
 fn path(key: usize) -> String {
@@ -183,7 +185,9 @@ fn prepare(seed: u64) -> Trial {
     trial
 }
 
-/// Checks the set and returns its size. It must contain every element held by a node with undamaged records. One flipped bit in a journal may lose the last update. After more damage, it must contain a prefix of the updates.
+/// Checks the set and returns its size. It must contain every element held by a node with undamaged records.
+/// One flipped bit in a journal may lose the last update. After more damage, it must contain a prefix of the
+/// updates.
 fn check_set(cluster: &Cluster, damaged: &[BTreeMap<PathBuf, Range<usize>>; 3]) -> Result<usize, String> {
     let set = json(&get(cluster.http(0), &format!("{SET}?r=3")).expect("answered"));
     let number = |element: &serde_json::Value| element.as_str()?.parse().ok();

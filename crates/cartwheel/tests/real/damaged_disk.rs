@@ -1,4 +1,5 @@
-//! Corrupts bytes on disk. A node must detect and report the damage, keep everything else, and fetch only what it lost.
+//! Corrupts bytes on disk. A node must detect and report the damage, keep everything else, and fetch only
+//! what it lost.
 
 use std::fs;
 use std::ops::Range;
@@ -113,7 +114,8 @@ fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
     }
     let status = |node: &Node| get(node.http, &path(0)).map(|response| response.status).ok();
     let is_saved = |node: &Node| {
-        fs::read(node.data().join("cluster")).is_ok_and(|bytes| bytes.windows(7).any(|word| word == b"enabled"))
+        fs::read(node.data().join("cluster"))
+            .is_ok_and(|bytes| bytes.windows(7).any(|word| word == b"enabled"))
     };
     cluster
         .nodes
@@ -129,7 +131,10 @@ fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
             wait_until("the node is ready", || {
                 get(node.http, "/ready").is_ok_and(|ready| ready.status == 200)
             });
-            assert_eq!((status(node), node.log().contains("has lost the cluster's users")), (Some(426), !has_users));
+            assert_eq!(
+                (status(node), node.log().contains("has lost the cluster's users")),
+                (Some(426), !has_users)
+            );
         }
     }
 }

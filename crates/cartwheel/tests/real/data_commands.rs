@@ -259,7 +259,8 @@ fn metadata_that_does_not_fit_into_http_is_refused_or_counted() {
     let (node, address) = pb::single_node(&dir, "");
     run(&node, &["put", "b", "k", "v", "--index", "city_bin=Paris, Texas"], 2);
     let mut put = pb::put("b", "k", "milk");
-    put.content.usermeta = (0..25_000).map(|number| Pair::new(format!("m{number}").as_bytes(), b"v")).collect();
+    put.content.usermeta =
+        (0..25_000).map(|number| Pair::new(format!("m{number}").as_bytes(), b"v")).collect();
     put.content.usermeta[0] = Pair::new(b"long", &vec![b'v'; 1 << 20]);
     pb::Client::connect(address).ask::<RpbPutResp>(&put).expect("stored");
     let read = run_json(&node, &["get", "b", "k"], 0)["values"][0].take();
@@ -274,7 +275,8 @@ fn a_delete_sends_the_context_of_its_own_read() {
     let (sender, heads) = std::sync::mpsc::channel::<String>();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().take(2).flatten() {
-            let head = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+            let head =
+                BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
             sender.send(head.collect()).expect("the test waits");
             stream
                 .write_all(b"HTTP/1.1 200 OK\r\nx-riak-vclock: seen\r\ncontent-length: 0\r\n\r\n")

@@ -1,4 +1,5 @@
-//! Tests data types on real nodes. Increments that are sent to several nodes must count once, even if some nodes are killed.
+//! Tests data types on real nodes. Increments that are sent to several nodes must count once, even if some
+//! nodes are killed.
 
 use std::collections::BTreeSet;
 
@@ -184,8 +185,9 @@ fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
     for node in 0..3 {
         wait_until_ok("each node returns all elements", || {
             let [set, map] = [&set, &map].map(|path| get(cluster.http(node), &format!("{path}?r=3")));
-            let [set, map] =
-                [set, map].map(|response| serde_json::from_str(&response.expect("answered").body).unwrap_or(Value::Null));
+            let [set, map] = [set, map].map(|response| {
+                serde_json::from_str(&response.expect("answered").body).unwrap_or(Value::Null)
+            });
             let is_whole = set["value"] == json!(expected) && map["value"]["inner_set"] == json!(expected);
             if is_whole { Ok(()) } else { Err(format!("{:?}", set["value"].as_array().map(Vec::len))) }
         });

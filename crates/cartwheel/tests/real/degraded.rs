@@ -1,5 +1,5 @@
-//! Tests a node that can no longer write to its disk. It must report this, the other nodes must serve its keys, and it must recover by
-//! itself.
+//! Tests a node that can no longer write to its disk. It must report this, the other nodes must serve its
+//! keys, and it must recover by itself.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -62,7 +62,8 @@ fn a_node_whose_store_fails_reports_it_and_recovers_by_itself() {
     }
 }
 
-/// The node's first file write fails with a full disk, because `/dev/full` rejects all writes with that error.
+/// The node's first file write fails with a full disk, because `/dev/full` rejects all writes with that
+/// error.
 #[test]
 fn a_node_that_finds_its_disk_full_starts_when_there_is_free_space() {
     let dir = tempfile::tempdir().expect("a directory");

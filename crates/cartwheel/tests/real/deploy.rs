@@ -40,16 +40,20 @@ fn the_configurations_for_containers_are_valid() {
     for node in ["n1", "n2", "n3"] {
         let output = check(&deploy("docker/node.toml"), node, None);
         assert!(
-            output
-                .contains(&format!("good; node {node}, a founding member of cluster compose, which has 3 founding members")),
+            output.contains(&format!(
+                "good; node {node}, a founding member of cluster compose, which has 3 founding members"
+            )),
             "{output}"
         );
     }
     let dir = tempfile::tempdir().expect("a directory");
     let file = dir.path().join("node.toml");
     fs::write(&file, kubernetes_configuration()).expect("written");
-    let nodes =
-        [("cartwheel-0", "a founding member"), ("cartwheel-7", "a joining node"), ("cartwheel-b-0", "a joining node")];
+    let nodes = [
+        ("cartwheel-0", "a founding member"),
+        ("cartwheel-7", "a joining node"),
+        ("cartwheel-b-0", "a joining node"),
+    ];
     for (node, role) in nodes {
         let output = check(&file, node, Some(&format!("{node}.cartwheel-peers:8099")));
         assert!(output.contains(&format!("node {node}, {role} of cluster cartwheel")), "{output}");
@@ -95,7 +99,8 @@ fn the_configuration_for_systemd_is_valid_and_turns_security_on() {
     assert!(read(&dir.path().join("security.toml")).lines().any(|line| line == "enabled = true"));
 }
 
-/// systemd restarts a service forever if its ExecStartPre fails, because RestartPreventExitStatus applies only to its main process.
+/// systemd restarts a service forever if its ExecStartPre fails, because RestartPreventExitStatus applies
+/// only to its main process.
 #[test]
 fn systemd_does_not_restart_a_node_with_a_bad_configuration() {
     let unit = read(&deploy("systemd/cartwheel.service"));
@@ -155,7 +160,8 @@ fn alerts_use_existing_metrics_and_are_documented() {
         assert!(operations.contains(&format!("| `{name}` |")), "{name} is not explained");
     }
     let cluster = Cluster::of_three();
-    // Histograms have samples only after a request. The metrics for hints have samples only while there are hints.
+    // Histograms have samples only after a request. The metrics for hints have samples only while there are
+    // hints.
     get(cluster.http(0), "/buckets/b/keys/k").expect("answered");
     let page = get(cluster.http(0), "/metrics").expect("answered").body;
     let is_name = |c: char| c.is_ascii_lowercase() || c == '_';

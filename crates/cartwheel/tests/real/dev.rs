@@ -95,13 +95,14 @@ fn parse_node(line: &str) -> (SocketAddr, Pid) {
     (http, Pid::from_raw(pid.parse().expect("a number")).expect("a pid"))
 }
 
-/// The number of consecutive ports that four nodes need. HTTP ports are 10 apart, each followed by the peer and HTTPS ports.
+/// The number of consecutive ports that four nodes need. HTTP ports are 10 apart, each followed by the peer
+/// and HTTPS ports.
 const PORTS: u16 = 33;
 /// The distance between the protocol-buffers port and the HTTP port of a node.
 const PB_OFFSET: u16 = 11;
 
-/// Returns the HTTP port for the first node. No other test uses the `count` ports from there on, or the [`PB_OFFSET`]
-/// ports below.
+/// Returns the HTTP port for the first node. No other test uses the `count` ports from there on, or the
+/// [`PB_OFFSET`] ports below.
 fn free_ports(count: u16) -> u16 {
     consecutive_free_ports(count + PB_OFFSET) + PB_OFFSET
 }
@@ -148,7 +149,8 @@ fn all_nodes_stop_when_the_terminal_closes_or_dev_is_killed() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("dev").display().to_string();
     let port = free_ports(PORTS);
-    // If these tests were started with `nohup`, they ignore SIGHUP, and all their child processes would ignore it too.
+    // If these tests were started with `nohup`, they ignore SIGHUP, and all their child processes would
+    // ignore it too.
     let mut with_default_hangup = command("env");
     with_default_hangup.arg("--default-signal=HUP").arg(cartwheel().get_program());
     let mut dev = DevCluster::start_command(with_default_hangup, &data, port, &[]);

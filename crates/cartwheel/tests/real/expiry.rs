@@ -20,7 +20,8 @@ fn expired_values_leave_gets_listings_indexes_and_disks_and_all_others_stay() {
     };
     assert_eq!(write("kept", "&ttl=0", "long").header("x-cartwheel-expires"), None);
     assert!(write("both", "&ttl=86400", "long").header("x-cartwheel-expires").is_some());
-    // The same coordinator writes this sibling, so a tombstone with a new dot would supersede the other sibling too.
+    // The same coordinator writes this sibling, so a tombstone with a new dot would supersede the other
+    // sibling too.
     assert!([200, 300].contains(&write("both", "", "short").status));
     write("gone", "", "short");
     cluster.nodes[2].kill();

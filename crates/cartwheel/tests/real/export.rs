@@ -139,7 +139,9 @@ fn an_exported_cluster_is_imported_into_another_and_equal() {
     assert_eq!([&imported["imported"], &imported["unchanged"]], [count - 100, 100]);
     assert!(large_export < small_export + GROWTH_KIB_MAX && large_import < small_import + GROWTH_KIB_MAX);
     TYPES.iter().for_each(|kind| wait_for_type(&target, kind));
-    wait_until("the properties have spread", || target.nodes.iter().all(|node| props(node, "plain1")["pw"] == 2));
+    wait_until("the properties have spread", || {
+        target.nodes.iter().all(|node| props(node, "plain1")["pw"] == 2)
+    });
     assert_eq!(measured(&target.nodes[1], &["import", &all]).0["unchanged"], count);
     wait_until_homes_agree(&target);
     measured(&target.nodes[2], &["export", &again]);
@@ -157,8 +159,9 @@ fn an_imported_value_keeps_its_time_to_live() {
     run(&source.nodes[0], &["put", "sessions", "alice", "here", "--ttl", "3600", "-w", "all"], 0);
     run(&source.nodes[0], &["export", &file], 0);
     run(&target.nodes[0], &["import", &file], 0);
-    let [exported, imported] = [source, target]
-        .map(|cluster| run_json(&cluster.nodes[0], &["get", "sessions", "alice"], 0)["values"][0]["expires"].take());
+    let [exported, imported] = [source, target].map(|cluster| {
+        run_json(&cluster.nodes[0], &["get", "sessions", "alice"], 0)["values"][0]["expires"].take()
+    });
     assert!(exported.is_string());
     assert_eq!(imported, exported);
 }
@@ -255,8 +258,8 @@ fn an_import_gives_new_dots_while_an_absent_home_may_have_a_tombstone() {
     for outcome in ["imported", "unchanged"] {
         assert_eq!(run_json(&target.nodes[0], &["import", &file], 0)[outcome], 1);
     }
-    let [old, new] =
-        [source, target].map(|cluster| run_json(&cluster.nodes[0], &["get", "b", "k"], 0)["values"][0].take());
+    let [old, new] = [source, target]
+        .map(|cluster| run_json(&cluster.nodes[0], &["get", "b", "k"], 0)["values"][0].take());
     assert_eq!(new["value"], "v");
     assert_ne!(new["vtag"], old["vtag"]);
 }

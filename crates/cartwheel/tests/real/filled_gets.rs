@@ -1,4 +1,5 @@
-//! Tests callers of sloppy reads, where only one primary replica is up and an empty fallback completes the quorum.
+//! Tests callers of sloppy reads, where only one primary replica is up and an empty fallback completes the
+//! quorum.
 
 use cartwheel_client::{Client, Error};
 use serde_json::json;

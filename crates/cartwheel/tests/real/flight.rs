@@ -1,4 +1,5 @@
-//! Tests that recordings of real nodes can be re-executed with the same outputs, even if the nodes were killed.
+//! Tests that recordings of real nodes can be re-executed with the same outputs, even if the nodes were
+//! killed.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -103,7 +104,10 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
     let why = String::from_utf8_lossy(&beyond.stderr).into_owned();
     assert!(beyond.status.code() == Some(2) && why.contains("--until: the recordings end at "), "{beyond:?}");
     let text = successful_output(&replay(&dirs, &["--until", &until_time, "--key", "carts/cart-1"]));
-    assert!(text.contains("outputs equal") && text.contains("hint      the key is still to be delivered to n2"), "{text}");
+    assert!(
+        text.contains("outputs equal") && text.contains("hint      the key is still to be delivered to n2"),
+        "{text}"
+    );
 
     let page = cluster.dir.path().join("flight.html");
     successful_output(&replay(&dirs, &["--report", page.to_str().expect("a path")]));

@@ -1,6 +1,8 @@
 //! Tests that this version can open the data, backups, exports and recordings of earlier releases.
 //!
-//! `formats/make.sh` wrote the folder `1` with the binary of 3bf0cfc, `2` with that of 91872ac, `a55af26b` with the first binary that can export, `0.1.1` with the first one that uses format 3, and `803ff86f` with that release.
+//! `formats/make.sh` wrote the folder `1` with the binary of 3bf0cfc, `2` with that of 91872ac, `a55af26b`
+//! with the first binary that can export, `0.1.1` with the first one that uses format 3, and `803ff86f` with
+//! that release.
 
 use std::path::Path;
 use std::process::Command;
@@ -94,7 +96,8 @@ fn assert_has_format_3(node: &Node) {
     assert_eq!(large["value"].as_array().map(Vec::len), Some(204));
 }
 
-/// A put without a context replaces a tombstone that has a retention timestamp, but becomes a sibling of any other.
+/// A put without a context replaces a tombstone that has a retention timestamp, but becomes a sibling of any
+/// other.
 fn assert_keeps_the_stamp(node: &Node) {
     for (key, versions) in [("stamped", 1), ("deleted", 2)] {
         let stored =

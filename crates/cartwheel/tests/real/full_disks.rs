@@ -57,7 +57,8 @@ fn is_stored(node: &Node, path: &str, value: &str) -> bool {
     put(node.http, path, None, value).is_ok_and(|response| response.status == 204)
 }
 
-/// Returns five members, two of which are leaving although the others' disks are too small, and a sixth node waiting to join.
+/// Returns five members, two of which are leaving although the others' disks are too small, and a sixth node
+/// waiting to join.
 fn stuck_cluster() -> Cluster {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = Vec::from(["n1", "n2", "n3", "n4", "n5", "n6"].map(|name| Node::new(&dir, name)));
@@ -131,7 +132,8 @@ fn a_leave_that_does_not_fit_ends_when_another_node_joins() {
     assert_recovers(&cluster, ["member", "member", "member", "member", "left", "left"]);
 }
 
-/// Fills a disk by calling `write` with successive numbers, then frees it. `write` returns the key's path on success.
+/// Fills a disk by calling `write` with successive numbers, then frees it. `write` returns the key's path on
+/// success.
 fn assert_reserve_holds(write: impl Fn(&Node, usize) -> Option<String>) {
     const RESERVE_BYTES: u64 = 16 * MIB;
     let dir = tempfile::tempdir().expect("a directory");

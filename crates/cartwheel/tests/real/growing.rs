@@ -89,7 +89,9 @@ fn a_join_that_cannot_finish_is_refused_or_cancelled_and_the_name_joins_again() 
     cluster.nodes[3].kill();
     let operator = |cluster: &Cluster, words: &[&str]| cluster.nodes[0].cluster_command_output(words);
     operator(&cluster, &["join", "n4"]);
-    wait_until("n4 is unreachable", || cluster.nodes[0].log().contains("no connection; trying again peer=\"n4\""));
+    wait_until("n4 is unreachable", || {
+        cluster.nodes[0].log().contains("no connection; trying again peer=\"n4\"")
+    });
     assert!(refusal(&cluster.nodes[0], &["commit"]).contains("cannot finish without n4"));
     operator(&cluster, &["commit", "--force"]);
     wait_until("`transfers` reports what it waits for", || {

@@ -47,7 +47,8 @@ fn replay(recording: &Recording) {
         let body = exchange.body(&names);
         let mut compare = || exchange.compare(&send_request(to, &request, &body), &mut names);
         if LISTINGS.iter().any(|part| exchange.line().contains(part)) {
-            // A listing reads from only one home. This home may receive the last write a moment after the client got its response.
+            // A listing reads from only one home. This home may receive the last write a moment after the
+            // client got its response.
             wait_until_ok(exchange.line(), compare);
         } else {
             compare().unwrap_or_else(|why| panic!("{}\n{why}", exchange.line()));

@@ -1,4 +1,5 @@
-//! Tests a forwarded put that arrives long after the forwarder has timed out and another node has executed the put.
+//! Tests a forwarded put that arrives long after the forwarder has timed out and another node has executed
+//! the put.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -8,7 +9,8 @@ use std::thread;
 use crate::cluster::{Cluster, Node, wait_until, wait_until_all_are_connected};
 use crate::http::{get, put, send};
 
-/// There are enough keys that n4 is not a home for some of them. It forwards their puts to n3 first, which follows it in the ring.
+/// There are enough keys that n4 is not a home for some of them. It forwards their puts to n3 first, which
+/// follows it in the ring.
 const KEYS: usize = 48;
 
 /// A proxy that can delay the messages of n4.
@@ -33,7 +35,8 @@ impl Gate {
         drop(self.opened.wait_while(is_closed, |is_closed| *is_closed).expect("no panic"));
     }
 
-    /// Listens on a new address, which it returns, and forwards all connections to `to`. Data from n4 is held while the gate is closed.
+    /// Listens on a new address, which it returns, and forwards all connections to `to`. Data from n4 is held
+    /// while the gate is closed.
     fn forward_to(self: Arc<Self>, to: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a port");
         let address = listener.local_addr().expect("an address");

@@ -45,7 +45,8 @@ fn thousands_of_half_open_connections_do_not_stop_clients_and_need_little_memory
         let flood = scope.spawn(|| {
             let mut connections = Vec::new();
             for number in 0..4_000 {
-                // Half of the connections start a request that never ends. The node closes some of them along the way.
+                // Half of the connections start a request that never ends. The node closes some of them along
+                // the way.
                 if let Ok(mut stream) = TcpStream::connect(node.http) {
                     if number % 2 == 0 {
                         drop(stream.write_all(b"GET /ping HTTP/1.1\r\nX-Slow: "));
@@ -125,7 +126,8 @@ fn clients_that_close_their_sending_side_get_their_responses() {
 fn all_bodies_share_a_limit() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = single_node(&dir, &CONFIG.replace("body_timeout_ms = 1000", "body_timeout_ms = 60000"));
-    // An incomplete body uses nearly the whole limit. The node rejects that body if another request is using the limit at the same time, so the loop retries.
+    // An incomplete body uses nearly the whole limit. The node rejects that body if another request is using
+    // the limit at the same time, so the loop retries.
     let head = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\nContent-Length: 1000000\r\n\r\n";
     let mut slow = Vec::new();
     let body = "b".repeat(20);
@@ -164,8 +166,8 @@ fn the_memory_for_values_in_a_json_body_is_reserved_before_they_are_decoded() {
 fn a_client_that_does_not_read_its_response_is_disconnected() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = single_node(&dir, "body_timeout_ms = 1000");
-    // Both kinds of responses are far larger than the buffers of the sockets: many responses with one value each, and
-    // one response with many long keys.
+    // Both kinds of responses are far larger than the buffers of the sockets: many responses with one value
+    // each, and one response with many long keys.
     let written = put(node.http, "/buckets/b/keys/k", None, &"v".repeat(900_000)).expect("answered");
     assert_eq!(written.status, 204);
     for number in 0..600 {

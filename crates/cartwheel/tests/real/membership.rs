@@ -1,5 +1,5 @@
-//! Tests membership changes under load. No request may fail at all nodes, and no acknowledged write may be lost. Afterwards each node must
-//! have exactly the data that belongs to it according to the ring.
+//! Tests membership changes under load. No request may fail at all nodes, and no acknowledged write may be
+//! lost. Afterwards each node must have exactly the data that belongs to it according to the ring.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,11 +22,17 @@ pub fn cluster_report(node: &Node) -> ClusterReport {
 }
 
 pub fn member_status(report: &ClusterReport, name: &str) -> String {
-    report.members.iter().find(|member| member.name == name).map(|member| member.status.clone()).unwrap_or_default()
+    report
+        .members
+        .iter()
+        .find(|member| member.name == name)
+        .map(|member| member.status.clone())
+        .unwrap_or_default()
 }
 
 impl Cluster {
-    /// Starts a joining node that is configured with the founding members, and waits until all members know about it.
+    /// Starts a joining node that is configured with the founding members, and waits until all members know
+    /// about it.
     pub fn start_new_node(&mut self, name: &str) {
         let mut node = Node::new(&self.dir, name);
         let founders: Vec<(&str, SocketAddr)> =
@@ -71,8 +77,8 @@ impl Cluster {
     }
 }
 
-/// Checks that the homes of each partition all have the same number of keys, that there are `keys` keys in total, and that no other node
-/// has any keys.
+/// Checks that the homes of each partition all have the same number of keys, that there are `keys` keys in
+/// total, and that no other node has any keys.
 pub fn check_placement(cluster: &Cluster, keys: usize) -> Result<(), String> {
     let homes = cluster_report(&cluster.nodes[0]).ring.homes;
     let mut found: BTreeMap<u32, BTreeMap<String, u64>> = BTreeMap::new();
@@ -163,6 +169,7 @@ fn assert_removed_member_is_refused(cluster: &mut Cluster) {
     assert_eq!(refused.status.code(), Some(1));
     let again = cluster.nodes[0].cluster_command(&["join", "n2"]);
     let why = String::from_utf8_lossy(&again.stderr).into_owned();
-    let expected = "n2 is removed; it must be joining; restart the node, with an empty data directory if it was removed";
+    let expected =
+        "n2 is removed; it must be joining; restart the node, with an empty data directory if it was removed";
     assert!(why.contains(expected), "{why}");
 }

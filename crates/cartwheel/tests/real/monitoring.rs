@@ -74,7 +74,11 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
         assert!(stats[name].as_u64().is_some_and(|value| value >= 2), "{name} in {stats}");
     }
     assert!(stats["node_put_fsm_time_95"].as_u64().is_some_and(|us| us > 0), "{stats}");
-    assert!(stats["riak_kv_version"].as_str().is_some_and(|version| version.starts_with(|c: char| c.is_ascii_digit())));
+    assert!(
+        stats["riak_kv_version"]
+            .as_str()
+            .is_some_and(|version| version.starts_with(|c: char| c.is_ascii_digit()))
+    );
 
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
@@ -128,7 +132,9 @@ fn a_waiting_founding_member_reports_who_is_missing() {
     let waits = get(nodes[0].http, "/ready").expect("answered");
     assert_eq!(waits.status, 503);
     assert!(
-        waits.body.contains("is waiting for most founding members to start; it has not heard from n2, n3 yet"),
+        waits
+            .body
+            .contains("is waiting for most founding members to start; it has not heard from n2, n3 yet"),
         "{waits:?}"
     );
     let checked = nodes[0].cluster_command(&["ready"]);

@@ -166,7 +166,9 @@ fn a_node_is_ok_to_stop_only_while_the_others_hold_everything() {
     namesake.http = cluster.http(2);
     namesake.configure("test", &[("n3", namesake.peer)]);
     namesake.start();
-    wait_until("the namesake is not mistaken for n3", || ask(&cluster, &["n2"]).1.contains("another cluster"));
+    wait_until("the namesake is not mistaken for n3", || {
+        ask(&cluster, &["n2"]).1.contains("another cluster")
+    });
     namesake.kill();
 
     cluster.nodes[2].lose_disk();

@@ -1,4 +1,5 @@
-//! Injects one fault at a time into five nodes, while the Rust and Python clients put and delete keys. Nodes and clients use their default settings. Run by `ci/one-fault.sh`.
+//! Injects one fault at a time into five nodes, while the Rust and Python clients put and delete keys. Nodes
+//! and clients use their default settings. Run by `ci/one-fault.sh`.
 
 mod load;
 

@@ -33,7 +33,11 @@ fn refused_commands_print_one_line_with_a_solution() {
         "n9 has not contacted this cluster; known nodes are n1 n2 n3",
     );
     assert_refused(node.cluster_command(&["join", "n2"]), 1, "n2 is member; it must be joining");
-    assert_refused(node.cluster_command(&["set", "n2"]), 2, "nothing to set; specify --weight, --zone or both");
+    assert_refused(
+        node.cluster_command(&["set", "n2"]),
+        2,
+        "nothing to set; specify --weight, --zone or both",
+    );
     assert_refused(node.cluster_command(&["commit"]), 1, "nothing is staged");
     let nobody = free_address().to_string();
     let output = cartwheel().args(["cluster", "status", "--node", &nobody]).output().expect("the binary");
@@ -82,8 +86,7 @@ fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_c
     wait_until("the cluster is bootstrapped", || node.get_page::<ClusterReport>("cluster").serves);
     let output = node.cluster_command_output(&["leave", "n2"]);
     assert!(
-        output
-            .contains("these changes cannot be committed: 2 members would be left, but n is 3"),
+        output.contains("these changes cannot be committed: 2 members would be left, but n is 3"),
         "{output}"
     );
     let staged = || node.get_page::<ClusterReport>("cluster").staged;

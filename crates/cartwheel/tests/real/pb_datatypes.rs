@@ -62,7 +62,8 @@ fn concurrent_updates_of_a_set_are_merged_even_if_a_node_dies() {
     let fetched: DtFetchResp = clients[1].ask(&fetch("sets")).expect("answered");
     assert!(fetched.context.is_some(), "a read of a set returns a context");
 
-    // One client removes the element that it has seen. Another one adds the same element again, and a third one adds a different element.
+    // One client removes the element that it has seen. Another one adds the same element again, and a third
+    // one adds a different element.
     let remove = DtUpdateReq { context: fetched.context, ..update("sets", removes("milk")) };
     clients[0].ask::<DtUpdateResp>(&update("sets", adds("milk"))).expect("added");
     clients[1].ask::<DtUpdateResp>(&remove).expect("removed");

@@ -1,4 +1,5 @@
-//! Sends recorded protocol-buffers requests to a node, and compares its responses with those of a real Riak node.
+//! Sends recorded protocol-buffers requests to a node, and compares its responses with those of a real Riak
+//! node.
 
 #[path = "../../../riak/tests/pb_golden/compare.rs"]
 mod compare;
@@ -20,7 +21,8 @@ use crate::http::put;
 use crate::pb::{Client, error_of};
 use crate::recorded;
 
-/// Exchanges whose response differs from Riak's. Each entry has the name of the exchange, its table row in `docs/use/riak-api.md`, and Cartwheel's response: a message code or an error.
+/// Exchanges whose response differs from Riak's. Each entry has the name of the exchange, its table row in
+/// `docs/use/riak-api.md`, and Cartwheel's response: a message code or an error.
 const KNOWN_DIFFERENCES: [(&str, &str, Result<u8, &str>); 7] = [
     ("get missing required key", "a get whose key is missing (not empty)", Err("Key cannot be zero-length")),
     (
@@ -38,7 +40,8 @@ const KNOWN_DIFFERENCES: [(&str, &str, Result<u8, &str>); 7] = [
     ("get on crdt key via kv", "what a data type looks like to a plain get", Ok(code::GET_RESP)),
     ("write_once rb", "`return_body` in write-once buckets", Ok(code::PUT_RESP)),
 ];
-/// The part of a listing that contains only a key that was deleted shortly before, with its row in the documentation.
+/// The part of a listing that contains only a key that was deleted shortly before, with its row in the
+/// documentation.
 const DELETED_KEY: (&str, &[u8], &str) = ("list keys", b"\x0a\x01k", "a deleted key in listings");
 /// The documented differences that are ignored in all comparisons.
 const IGNORED_DIFFERENCES: [&str; 4] =
@@ -134,8 +137,9 @@ fn recorded_response(name: &str, answers: &[ResponsePart]) -> Option<Frame> {
     Some(Frame { code: parts.last()?.code, body })
 }
 
-/// Compares a listing of buckets. The recording contains only the codes and the ends of these listings, because the recorded node had many
-/// buckets. One of them was created during the recording, and must be listed.
+/// Compares a listing of buckets. The recording contains only the codes and the ends of these listings,
+/// because the recorded node had many buckets. One of them was created during the recording, and must be
+/// listed.
 fn compare_truncated(answers: &[ResponsePart], ours: &Frame) -> Result<(), String> {
     assert!(matches!(answers, [ResponsePart::Cut(code::LIST_BUCKETS_RESP), ..]), "{answers:?}");
     let ends = matches!(answers.last(), Some(ResponsePart::Frame(last)) if last.body == END);
@@ -168,7 +172,8 @@ fn recorded_requests_get_the_same_responses_as_in_riak() {
             continue;
         }
         match request.code {
-            // These requests read from only one home. This home may receive the last write a moment after the client got its response.
+            // These requests read from only one home. This home may receive the last write a moment after the
+            // client got its response.
             code::LIST_BUCKETS_REQ | code::LIST_KEYS_REQ | code::INDEX_REQ => {
                 wait_until_ok(name, || replay.compare(&exchange));
             }

@@ -44,7 +44,8 @@ fn oversized_slow_and_invalid_messages_end_the_connection_and_others_are_served(
     assert_eq!(refused, Err("value too large: body_bytes_max is 1000000 bytes".to_owned()));
     client.put("b", "k", &value[1..]);
     assert_eq!(client.get("b", "k").content[0].value.len(), 1_000_000, "a value as large as allowed");
-    // This incomplete message fills the limit shared by all bodies, so the node must reject another large message.
+    // This incomplete message fills the limit shared by all bodies, so the node must reject another large
+    // message.
     let mut many = Client::connect(pb);
     let mut bytes = BytesMut::new();
     frame::put(&mut bytes, &put("b", "k", &value[1..]));
@@ -96,7 +97,8 @@ fn thousands_of_half_open_connections_do_not_stop_clients() {
     let mut connections = Vec::new();
     for number in 0..2_000 {
         let mut stream = TcpStream::connect(pb).expect("connected");
-        // Half of the connections start a message that never ends. The node closes some of them along the way.
+        // Half of the connections start a message that never ends. The node closes some of them along the
+        // way.
         if number % 2 == 0 {
             drop(stream.write_all(&[0, 0, 1, 0, 9]));
         }
@@ -109,7 +111,9 @@ fn thousands_of_half_open_connections_do_not_stop_clients() {
             });
         }
     }
-    wait_until("HTTP, which shares the connection limit, is served too", || http::get(node.http, "/ping").is_ok());
+    wait_until("HTTP, which shares the connection limit, is served too", || {
+        http::get(node.http, "/ping").is_ok()
+    });
     assert!(node.memory() < before + (100 << 20), "{} bytes, {before} before", node.memory());
     let refused = node.status()["strangers"]["clients_refused"].as_u64().expect("a number");
     assert!(refused >= 1_700, "{refused} connections were evicted");

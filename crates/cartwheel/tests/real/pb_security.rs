@@ -1,4 +1,5 @@
-//! Tests users and TLS at the protocol-buffers port. The order of the steps and the messages must be the same as in Riak.
+//! Tests users and TLS at the protocol-buffers port. The order of the steps and the messages must be the same
+//! as in Riak.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -116,7 +117,8 @@ fn wrong_passwords_and_early_requests_end_the_connection() {
         wait_until(&format!("{logged:?} is logged"), || node.log().replace('\\', "").contains(logged));
     }
 
-    // An attacker between a client and the node could insert requests before TLS starts. The node must not execute them.
+    // An attacker between a client and the node could insert requests before TLS starts. The node must not
+    // execute them.
     let mut bytes = BytesMut::from(&[0, 0, 0, 1, code::START_TLS][..]);
     frame::put(&mut bytes, &put("carts", "k", "v"));
     let mut attacker = Client::connect(pb);

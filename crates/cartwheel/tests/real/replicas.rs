@@ -1,4 +1,5 @@
-//! Tests buckets with fewer replicas than the cluster's N. A key's new primary replica must have its data before it serves the key.
+//! Tests buckets with fewer replicas than the cluster's N. A key's new primary replica must have its data
+//! before it serves the key.
 
 use crate::cluster::{Cluster, wait_until};
 use crate::http::{get, put, send};

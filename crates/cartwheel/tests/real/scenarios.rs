@@ -17,7 +17,8 @@ const TWO_DOWN: &str = r#"
     fault = [{ kill = { at = "100ms", lasts = "5s", node = 2 } }, { kill = { at = "100ms", lasts = "5s", node = 3 } }]
 "#;
 
-/// Returns the columns that do not depend on the speed of the machine, for the requests that begin and end while both nodes are down.
+/// Returns the columns that do not depend on the speed of the machine, for the requests that begin and end
+/// while both nodes are down.
 fn rows(path: &Path) -> BTreeSet<Vec<String>> {
     let text = std::fs::read_to_string(path).expect("a table");
     // On a busy machine, a client can time out before its node's error arrives.

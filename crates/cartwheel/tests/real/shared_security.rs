@@ -25,7 +25,8 @@ fn cluster(dir: &tempfile::TempDir, authority: &Authority) -> Vec<(Node, SocketA
     nodes
 }
 
-/// Runs `cartwheel admin security` over TLS as the user `oscar`. Returns whether it succeeded, and its output.
+/// Runs `cartwheel admin security` over TLS as the user `oscar`. Returns whether it succeeded, and its
+/// output.
 fn as_oscar(https: SocketAddr, authority: &Authority, words: &[&str]) -> (bool, String) {
     let url = format!("https://{https}");
     let mut command = cartwheel();
@@ -114,7 +115,9 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
             true
         })
     });
-    wait_until("alice can log in after the restart", || status_of(&anybody, "GET", path, Some("alice:milk")) == 200);
+    wait_until("alice can log in after the restart", || {
+        status_of(&anybody, "GET", path, Some("alice:milk")) == 200
+    });
 
     let (done, output) = as_oscar(https, &authority, &["del-user", "oscar"]);
     assert!(done, "{output}");
@@ -125,7 +128,9 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
     n1.configure_also("security = \"security.toml\"", "");
     std::fs::write(n1.dir().join("security.toml"), "enabled = false\n").expect("written");
     n1.spawn();
-    wait_until("n1 no longer enforces security", || http::get(n1.http, "/ping").is_ok_and(|response| response.status == 200));
+    wait_until("n1 no longer enforces security", || {
+        http::get(n1.http, "/ping").is_ok_and(|response| response.status == 200)
+    });
     let (done, output) = n1.admin(&["security", "status"]);
     assert!(
         done && output.starts_with("Disabled\n")

@@ -7,7 +7,8 @@ use tempfile::TempDir;
 use crate::cluster::{Node, free_address, wait_until};
 use crate::https::{Authority, Client, client_tls_config, peer_tls_config};
 
-/// Configures nodes of the cluster `test` with certificates, without starting them. Returns each node with its HTTPS address.
+/// Configures nodes of the cluster `test` with certificates, without starting them. Returns each node with
+/// its HTTPS address.
 fn configure_cluster(dir: &TempDir, authority: &Authority, names: &[&str]) -> Vec<(Node, SocketAddr)> {
     let nodes: Vec<Node> = names.iter().map(|name| Node::new(dir, name)).collect();
     let members: Vec<(&str, SocketAddr)> = nodes.iter().map(|node| (node.name.as_str(), node.peer)).collect();
@@ -120,9 +121,12 @@ fn certificates_are_replaced_while_the_node_runs() {
     assert_eq!(ping(&old).expect("answered").status, 200);
 
     std::fs::copy(other.join("n1.pem"), n1.dir().join("n1.pem")).expect("copied");
-    wait_until("the new certificate is presented", || ping(&new).is_ok_and(|response| response.status == 200));
+    wait_until("the new certificate is presented", || {
+        ping(&new).is_ok_and(|response| response.status == 200)
+    });
     assert!(ping(&old).is_err());
-    let shown_to = |status: &serde_json::Value, index: usize| status["certificates"][index]["shown_to"].clone();
+    let shown_to =
+        |status: &serde_json::Value, index: usize| status["certificates"][index]["shown_to"].clone();
     let status = n1.status();
     assert_eq!((shown_to(&status, 0), shown_to(&status, 1)), ("peers".into(), "clients".into()));
     assert!(status["certificates"][0]["days_left"].as_i64().is_some_and(|days| days > 300));

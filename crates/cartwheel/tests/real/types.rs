@@ -41,7 +41,9 @@ fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
     assert!(n2.admin(&["bucket-type", "activate", "carts"]).0);
     assert_eq!(put(n2.http, KEY, None, "bread").expect("answered").status, 204);
     for node in [n1, n3] {
-        wait_until("the node serves the type", || get(node.http, KEY).is_ok_and(|response| response.body == "bread"));
+        wait_until("the node serves the type", || {
+            get(node.http, KEY).is_ok_and(|response| response.body == "bread")
+        });
         let props = node.props("/types/carts/props");
         assert_eq!((&props["n_val"], &props["active"]), (&2.into(), &true.into()), "{props}");
         assert_eq!(props["shop"]["open"], true);
@@ -62,8 +64,9 @@ fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
         });
     }
 
-    // One node is killed, and two are stopped cleanly. After the restart, all three nodes must know the type. The last command returned
-    // when the disk of n3 had stored the update. The killed node may not have stored it yet, and then receives it again.
+    // One node is killed, and two are stopped cleanly. After the restart, all three nodes must know the type.
+    // The last command returned when the disk of n3 had stored the update. The killed node may not have
+    // stored it yet, and then receives it again.
     cluster.nodes[0].kill();
     cluster.nodes[1].terminate();
     cluster.nodes[2].terminate();

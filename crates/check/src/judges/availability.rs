@@ -1,4 +1,5 @@
-//! Decides whether a failed attempt could reach enough nodes to succeed, and if so, whether an exemption applies.
+//! Decides whether a failed attempt could reach enough nodes to succeed, and if so, whether an exemption
+//! applies.
 
 #[cfg(test)]
 mod tests;
@@ -12,10 +13,12 @@ use crate::judgement::Exemption;
 use crate::observations::{Attempt, Delays, Failure, Observations, Outage, Part, Write};
 use crate::verdict::seconds;
 
-/// A write needs two round trips to its coordinator, one to the replicas, one more after a new fence, and one for a get if it updates a data type.
+/// A write needs two round trips to its coordinator, one to the replicas, one more after a new fence, and one
+/// for a get if it updates a data type.
 const WRITE_ROUND_TRIPS: u64 = 5;
 
-/// A get needs one round trip for the digests and one for the state. A hedged get may query its homes in two rounds.
+/// A get needs one round trip for the digests and one for the state. A hedged get may query its homes in two
+/// rounds.
 const GET_ROUND_TRIPS: u64 = 3;
 
 pub(super) struct Timetables<'a> {
@@ -44,7 +47,8 @@ impl<'a> Timetables<'a> {
     }
 }
 
-/// A failed attempt that could reach enough nodes. Methods that take `since_ns` consider the period from then until the end of the attempt.
+/// A failed attempt that could reach enough nodes. Methods that take `since_ns` consider the period from then
+/// until the end of the attempt.
 pub(super) struct Case<'a> {
     run: &'a Timetables<'a>,
     attempt: &'a Attempt,
@@ -150,7 +154,8 @@ impl<'a> Case<'a> {
         self.run.suspicions.touches(Part::Link(from, to), self.attempt.began_ns, self.attempt.ended_ns)
     }
 
-    /// Returns whether `from` can reach `to` and must be aware of that. An earlier fault counts only while the suspicion it caused lasts, or if it hit an earlier attempt.
+    /// Returns whether `from` can reach `to` and must be aware of that. An earlier fault counts only while
+    /// the suspicion it caused lasts, or if it hit an earlier attempt.
     fn relies_on(&self, from: u32, to: u32) -> bool {
         let recently_ns = self.attempt.began_ns.saturating_sub(self.run.delays.recovery_ns);
         let may_suspect = self.run.internals.is_none() || self.suspects(from, to);
@@ -161,7 +166,8 @@ impl<'a> Case<'a> {
         !self.failure.homes.is_empty() && self.failure.homes.iter().all(|homes| homes.contains(&node))
     }
 
-    /// Returns the node that the client contacted, and those that coordinated on its behalf. Without internals, that could be any home, or any member if the contacted node may have avoided all homes.
+    /// Returns the node that the client contacted, and those that coordinated on its behalf. Without
+    /// internals, that could be any home, or any member if the contacted node may have avoided all homes.
     fn coordinators(&self) -> Vec<u32> {
         let asked = self.attempt.node;
         let Failure { members, homes, offered_to, .. } = self.failure;
@@ -218,11 +224,13 @@ impl<'a> Case<'a> {
             || (busy > 1 && has_busy_home && !self.has_quorum(|to| is_free(to) && self.is_home(to)))
     }
 
-    /// Returns whether the attempt timed out, and the timeout was too short for the work plus the unusable nodes that `from` had to try.
+    /// Returns whether the attempt timed out, and the timeout was too short for the work plus the unusable
+    /// nodes that `from` had to try.
     fn lacks_time(&self, from: u32) -> bool {
         let Attempt { began_ns, ended_ns, .. } = *self.attempt;
         let has_run_out = ended_ns.saturating_sub(began_ns) >= self.failure.timeout_ns / 2;
-        // A fallback gets a write only after the contacted node has tried the homes, and then tries them again itself.
+        // A fallback gets a write only after the contacted node has tried the homes, and then tries them
+        // again itself.
         let is_second = from != self.attempt.node && self.run.internals.is_some() && !self.is_home(from);
         let tries = self.tries(from) + if is_second { self.tries(self.attempt.node) } else { 0 };
         has_run_out && self.work_ns(from) + tries * self.run.delays.try_ns > self.failure.timeout_ns
@@ -242,7 +250,8 @@ impl<'a> Case<'a> {
         round_trips * (2 * message_times.during(self.attempt) + disk_times.during(self.attempt))
     }
 
-    /// Counts the unusable nodes that `from` may wait for. All those it knows to be unreachable count as a single try.
+    /// Counts the unusable nodes that `from` may wait for. All those it knows to be unreachable count as a
+    /// single try.
     fn tries(&self, from: u32) -> u64 {
         let &Attempt { began_ns, ended_ns, .. } = self.attempt;
         let members = &self.failure.members;

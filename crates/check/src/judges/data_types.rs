@@ -8,13 +8,15 @@ use crate::judgement::{Exemption, Guarantee};
 use crate::observations::{Change, KeyHistory, Reading, Write};
 use crate::violation::ViolationKind::{Lost, Other, Returned};
 
-/// With up to this many increments of unknown outcome, the checker tries every possible sum. With more, it checks only the bounds.
+/// With up to this many increments of unknown outcome, the checker tries every possible sum. With more, it
+/// checks only the bounds.
 const UNKNOWN_MAX: usize = 12;
 
 /// A counter is guaranteed to recognise a retry within this many other updates.
 const NAMES_REMEMBERED: usize = 256;
 
-/// A counter contains each acknowledged increment exactly once, no refused one, and any other at most once. This also holds for retried increments, unless [`NAMES_REMEMBERED`] others came in between.
+/// A counter contains each acknowledged increment exactly once, no refused one, and any other at most once.
+/// This also holds for retried increments, unless [`NAMES_REMEMBERED`] others came in between.
 pub(super) fn check_counter(checker: &mut Checker<'_>, key: &KeyHistory) {
     let mut acked = Vec::new();
     let mut unknown = Vec::new();
@@ -106,7 +108,8 @@ struct ElementHistory<'a> {
     last_read_ns: Option<u64>,
 }
 
-/// A set must contain an element if no remove can have seen an acknowledged add of it, and must not if an acknowledged remove saw its only add. With several adds, a client cannot tell which ones it saw.
+/// A set must contain an element if no remove can have seen an acknowledged add of it, and must not if an
+/// acknowledged remove saw its only add. With several adds, a client cannot tell which ones it saw.
 pub(super) fn check_set(checker: &mut Checker<'_>, key: &KeyHistory) {
     let mut elements: BTreeMap<&str, ElementHistory<'_>> = BTreeMap::new();
     for write in key.writes.iter().filter(|write| write.outcome() != Outcome::Refused) {
@@ -176,7 +179,9 @@ fn check_removes(
     element: &str,
 ) {
     let acked = history.removes.iter().filter(|remove| checker.lasting_outcome(remove) == Outcome::Acked);
-    let ([add], Some(remove)) = (&history.adds[..], acked.min_by_key(|remove| checker.undo_exemption(remove))) else {
+    let ([add], Some(remove)) =
+        (&history.adds[..], acked.min_by_key(|remove| checker.undo_exemption(remove)))
+    else {
         return;
     };
     checker.count(Guarantee::StaysDeleted, 1);

@@ -24,9 +24,7 @@ pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement
             None => {
                 let facts = Violation::of(ViolationKind::FailedRequest).key(&get.key);
                 let facts = facts.node(get.attempt.node).at_ns(get.attempt.ended_ns);
-                gets.report(Service::Readable, facts, || {
-                    format!("a get of {}: {}", get.key, case.explain())
-                });
+                gets.report(Service::Readable, facts, || format!("a get of {}: {}", get.key, case.explain()));
             }
         }
     }

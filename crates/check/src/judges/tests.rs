@@ -185,7 +185,8 @@ fn listings_must_agree_with_gets() {
     );
 }
 
-/// Checks a write at node 1 of 4 that fails at 50.5 s. Its homes are the other three nodes, and W is 2. Outages are total, with times in tenths of a second.
+/// Checks a write at node 1 of 4 that fails at 50.5 s. Its homes are the other three nodes, and W is 2.
+/// Outages are total, with times in tenths of a second.
 fn check_failure(timeout_ns: u64, outages: &[(Part, u64, u64)]) -> (u64, Vec<Guarantee>, Vec<Exemption>) {
     let mut failed = write(50, Change::Put, &[], &[Unknown]);
     let members = vec![1, 2, 3, 4];

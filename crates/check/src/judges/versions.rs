@@ -1,6 +1,9 @@
-//! Checks plain values and registers. A write supersedes the versions its client had seen and, transitively, whatever their clients had seen.
+//! Checks plain values and registers. A write supersedes the versions its client had seen and, transitively,
+//! whatever their clients had seen.
 //!
-//! A read during the run may be stale, so it proves little: only that a write was applied twice or despite being refused, or that a version is a sibling of one that superseded it. The final reads must show exactly what is left.
+//! A read during the run may be stale, so it proves little: only that a write was applied twice or despite
+//! being refused, or that a version is a sibling of one that superseded it. The final reads must show exactly
+//! what is left.
 
 use super::{Checker, describe};
 use crate::history::{Outcome, WriteId};
@@ -18,7 +21,8 @@ struct Lineage<'a> {
     /// The tag with which each write was first read.
     tags: Vec<Option<u64>>,
     is_applied_twice: Vec<bool>,
-    /// For each superseded write that reappeared, its successor and the read that returned it: either next to that successor, or at the end.
+    /// For each superseded write that reappeared, its successor and the read that returned it: either next to
+    /// that successor, or at the end.
     returns: Vec<Option<(usize, &'a Read)>>,
 }
 
@@ -159,13 +163,16 @@ impl<'a> Lineage<'a> {
             _ => writes[index].outcome() == Outcome::Acked,
         };
         let acked = self.successors(is_acked);
-        let lasting = self.successors(|index| is_acked(index) && checker.undo_exemption(&writes[index]).is_none());
+        let lasting =
+            self.successors(|index| is_acked(index) && checker.undo_exemption(&writes[index]).is_none());
         checker.count(Guarantee::StaysDeleted, lasting.iter().flatten().count());
         for read in &self.key.final_reads {
             for index in self.shown(read) {
                 if let Some(successor) = lasting[index] {
                     self.returns[index] = Some((successor, read));
-                } else if let Some(exemption) = acked[index].and_then(|by| checker.undo_exemption(&writes[by])) {
+                } else if let Some(exemption) =
+                    acked[index].and_then(|by| checker.undo_exemption(&writes[by]))
+                {
                     checker.exempt(exemption);
                 }
             }
@@ -199,7 +206,9 @@ impl<'a> Lineage<'a> {
         }
     }
 
-    /// Returns which writes are accounted for by `read`: its versions, the deletes that may have been applied, and everything their clients had seen. A tombstone need not be returned, but a delete was not applied if something it deletes is returned.
+    /// Returns which writes are accounted for by `read`: its versions, the deletes that may have been
+    /// applied, and everything their clients had seen. A tombstone need not be returned, but a delete was not
+    /// applied if something it deletes is returned.
     fn survivors(&self, checker: &Checker<'_>, read: &Read) -> Vec<bool> {
         let writes = &self.key.writes;
         let mut survives = vec![false; writes.len()];
@@ -225,7 +234,8 @@ impl<'a> Lineage<'a> {
             .collect()
     }
 
-    /// Returns which acknowledged writes are concurrent with another one, meaning that neither client had seen the other's write.
+    /// Returns which acknowledged writes are concurrent with another one, meaning that neither client had
+    /// seen the other's write.
     fn concurrent(&self) -> Vec<bool> {
         let mut is_concurrent = vec![false; self.parents.len()];
         let mut is_replaced = vec![false; self.parents.len()];
@@ -258,7 +268,8 @@ impl<'a> Lineage<'a> {
         let survivors =
             || writes.iter().zip(&survives).filter(|(_, survives)| **survives).map(|(write, _)| write);
         let last_begin_ns = survivors().map(Write::began_ns).max();
-        // A write without a response, or an earlier attempt of a retried one, may be applied at any later time.
+        // A write without a response, or an earlier attempt of a retried one, may be applied at any later
+        // time.
         let is_over = |write: &Write| write.outcome() == Outcome::Acked && !write.is_repeated();
         let last_effect_ns =
             survivors().map(|write| if is_over(write) { write.ended_ns() } else { u64::MAX }).max();

@@ -1,4 +1,5 @@
-//! Checks that a write succeeds if W nodes can be reached. Every attempt is a case, unless too few nodes were reachable during it.
+//! Checks that a write succeeds if W nodes can be reached. Every attempt is a case, unless too few nodes were
+//! reachable during it.
 
 use super::availability::{Case, Timetables};
 use super::{Checker, describe};

@@ -13,7 +13,8 @@ mod sealed {
     pub trait Seal {}
 }
 
-/// The type parameter of a [`DataType`](super::DataType). The trait is sealed: programs cannot add data types.
+/// The type parameter of a [`DataType`](super::DataType). The trait is sealed: programs cannot add data
+/// types.
 pub trait Kind: sealed::Seal {
     /// The result of [`fetch`](super::DataType::fetch) and [`store`](super::DataType::store).
     type Value: Clone + Debug + Send + Sync;

@@ -35,7 +35,8 @@ pub struct FlagOps {
 }
 
 impl CounterOps {
-    /// Adds `by`, which can be negative. [`store`](super::DataType::store) rejects a sum that overflows `i64`.
+    /// Adds `by`, which can be negative. [`store`](super::DataType::store) rejects a sum that overflows
+    /// `i64`.
     pub fn increment(&mut self, by: i64) -> &mut Self {
         *self.by.get_or_insert(0) += i128::from(by);
         self

@@ -21,7 +21,8 @@ fn late() -> Patience {
     Patience::until(Deadline::after(HOUR))
 }
 
-/// Returns a listener that never serves its connections. The kernel accepts them, as it does for a stopped process.
+/// Returns a listener that never serves its connections. The kernel accepts them, as it does for a stopped
+/// process.
 async fn listen() -> TcpListener {
     TcpListener::bind("127.0.0.1:0").await.expect("a free port")
 }

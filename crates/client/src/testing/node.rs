@@ -39,7 +39,8 @@ impl TestNode {
         let running = runtime.spawn(async move {
             match cartwheel_node::start(settings).await {
                 Ok(running) => {
-                    // If the future of `start` was dropped, so was the sender of `stopped`, and the node stops immediately.
+                    // If the future of `start` was dropped, so was the sender of `stopped`, and the node
+                    // stops immediately.
                     _ = started.send(Ok(()));
                     // The node logs any error itself.
                     _ = running.run_until(async { _ = stopped.await }).await;

@@ -1,4 +1,5 @@
-//! Bucket type creation, which is only available over HTTP. Sends the same requests as `cartwheel admin bucket-type`.
+//! Bucket type creation, which is only available over HTTP. Sends the same requests as
+//! `cartwheel admin bucket-type`.
 
 use std::net::SocketAddr;
 

@@ -21,7 +21,8 @@ async fn concurrent_counter_updates_add_up() {
     let visits = bucket(&cluster, "counter").await;
     assert_eq!(visits.counter("shop").fetch().await.expect("read"), None);
     let adders = (1..=ADDERS).map(|by| {
-        // The update must reach all homes (W = N), because the last update returns only the value of its coordinator.
+        // The update must reach all homes (W = N), because the last update returns only the value of its
+        // coordinator.
         let mut counter = visits.counter("shop").w(Quorum::All);
         tokio::spawn(async move {
             for _ in 0..3 {
@@ -82,8 +83,8 @@ async fn a_set_contains_what_was_added_and_not_removed() {
 async fn nested_fields_of_a_map_can_be_changed() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let people = bucket(&cluster, "map").await;
-    // An update returns the value of its coordinator, and the next coordinator can be any home. So the update must reach all
-    // homes (W = N).
+    // An update returns the value of its coordinator, and the next coordinator can be any home. So the update
+    // must reach all homes (W = N).
     let mut alice = people.map("alice").w(Quorum::All);
     let edit = alice.edit();
     edit.register("name").assign("Alice");

@@ -15,8 +15,10 @@ async fn a_write_expires_and_its_key_is_free_again() {
     }
     locks.put("k", "second").if_none_match().ttl(Duration::from_secs(3_600)).await.expect("written");
     let object = locks.get("k").await.expect("read");
-    let values: Vec<_> =
-        object.values().map(|content| (content.to_text().into_owned(), content.expires() > content.modified())).collect();
+    let values: Vec<_> = object
+        .values()
+        .map(|content| (content.to_text().into_owned(), content.expires() > content.modified()))
+        .collect();
     assert_eq!(values, [("second".to_owned(), true)]);
 }
 

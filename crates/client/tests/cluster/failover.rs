@@ -72,8 +72,8 @@ async fn without_a_running_node_the_error_is_unreachable() {
     let impatient = Client::builder().backoff(Duration::from_millis(1));
     let client = impatient.connect([cluster.addresses()[0].to_string()]).await.expect("the client connects");
     cluster.kill_node(0).await;
-    // The client notices that its pooled connection is closed before it sends the request. So it knows that nothing was
-    // written.
+    // The client notices that its pooled connection is closed before it sends the request. So it knows that
+    // nothing was written.
     let error = client.bucket("carts").put("alice", "milk").await.expect_err("all nodes are down");
     assert!(matches!(&error, Error::Unreachable { .. }) && error.fate() == Fate::NotDone, "{error}");
 }

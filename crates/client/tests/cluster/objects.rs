@@ -73,7 +73,8 @@ async fn a_write_retried_with_its_id_is_applied_once() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let carts = cluster.client().bucket("carts");
     let id = RequestId::random();
-    // The client sends the writes to all nodes in turn. Each node is a home of the key, so each one coordinates its own writes.
+    // The client sends the writes to all nodes in turn. Each node is a home of the key, so each one
+    // coordinates its own writes.
     for _ in 0..6 {
         carts.put("alice", "milk").request_id(id).w(Quorum::All).await.expect("written");
     }
@@ -125,7 +126,8 @@ async fn conditional_updates_start_again_after_a_concurrent_change() {
         }
     };
     tokio::join!(add("a"), add("b"), add("c"));
-    // Siblings may remain. `concurrent_updates_lose_nothing` tests them; here it matters only that no value is lost.
+    // Siblings may remain. `concurrent_updates_lose_nothing` tests them; here it matters only that no value
+    // is lost.
     let text: String = carts.get("alice").await.expect("read").values().map(ToString::to_string).collect();
     assert!("abc".chars().all(|item| text.contains(item)), "{text}");
     carts.delete("alice").await.expect("deleted");

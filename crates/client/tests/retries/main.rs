@@ -1,4 +1,5 @@
-//! Tests how the client handles failures that are hard to provoke with real nodes, such as lost responses, silence and rejected requests. A script stands in for the node.
+//! Tests how the client handles failures that are hard to provoke with real nodes, such as lost responses,
+//! silence and rejected requests. A script stands in for the node.
 
 mod pool;
 mod scripted;
@@ -289,10 +290,14 @@ async fn attempts_in_doubt_are_counted_if_the_client_generated_the_id() {
     bucket.put("k", "v").request_id(RequestId(1)).await.expect_err("timed out");
     delete.clone().await.expect_err("timed out");
     delete.request_id(RequestId(2)).await.expect_err("timed out");
-    let puts =
-        node.requests(code::PUT_REQ).into_iter().map(|body| RpbPutReq::decode(body).expect("a put").attempt());
-    let deletes =
-        node.requests(code::DEL_REQ).into_iter().map(|body| RpbDelReq::decode(body).expect("a delete").attempt());
+    let puts = node
+        .requests(code::PUT_REQ)
+        .into_iter()
+        .map(|body| RpbPutReq::decode(body).expect("a put").attempt());
+    let deletes = node
+        .requests(code::DEL_REQ)
+        .into_iter()
+        .map(|body| RpbDelReq::decode(body).expect("a delete").attempt());
     assert_eq!([Vec::from_iter(puts), Vec::from_iter(deletes)], [[0, 0, 1, 2, 0, 0, 0, 0]; 2]);
 }
 

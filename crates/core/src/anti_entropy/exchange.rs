@@ -2,15 +2,22 @@
 //!
 //! The node with the lower ID leads. An exchange has three steps:
 //!
-//! 1. *Compare.* The leader sends the hashes of tree nodes, level by level. The peer replies with the nodes that differ, and the leader descends into their children.
-//! 2. *List.* The leader sends the keys that it stores in the differing leaves, a few leaves at a time. The peer replies with the keys that differ, including those that only the peer has.
-//! 3. *Repair.* For each of these keys, the leader sends its own state to the peer and reads the peer's, using ordinary replica reads and writes.
+//! 1. *Compare.* The leader sends the hashes of tree nodes, level by level. The peer replies with the nodes
+//!    that differ, and the leader descends into their children.
+//! 2. *List.* The leader sends the keys that it stores in the differing leaves, a few leaves at a time. The
+//!    peer replies with the keys that differ, including those that only the peer has.
+//! 3. *Repair.* For each of these keys, the leader sends its own state to the peer and reads the peer's,
+//!    using ordinary replica reads and writes.
 //!
 //! The peer keeps no state.
 //!
-//! Exchanges are also how a node *fetches* a partition that it lacks, because it is a new home during a ring change or has lost its disk. The fetching node always leads, regardless of its ID, and runs an exchange with every other home in turn. Fetched records are persisted, so only the comparison has to be repeated after a crash.
+//! Exchanges are also how a node *fetches* a partition that it lacks, because it is a new home during a ring
+//! change or has lost its disk. The fetching node always leads, regardless of its ID, and runs an exchange
+//! with every other home in turn. Fetched records are persisted, so only the comparison has to be repeated
+//! after a crash.
 //!
-//! Before each step, the leader waits until the [background budget](crate::background) admits it. The peer never delays the leader, but charges the work to its own background budget.
+//! Before each step, the leader waits until the [background budget](crate::background) admits it. The peer
+//! never delays the leader, but charges the work to its own background budget.
 
 #[cfg(test)]
 mod tests;
@@ -41,9 +48,12 @@ pub const LEAVES_PER_STEP: usize = 256;
 /// The maximum number of tree nodes whose hashes are compared in one message.
 pub const NODES_PER_STEP: usize = 256;
 const REPAIRS_PER_STEP: usize = 64;
-/// The target total size of the values in one repair step. Larger steps could overflow the send queue to the peer, which would then drop messages that belong to client requests.
+/// The target total size of the values in one repair step. Larger steps could overflow the send queue to the
+/// peer, which would then drop messages that belong to client requests.
 const REPAIR_BYTES: u64 = 4 << 20;
-/// The target number of keys in both nodes' lists combined. The first list of an exchange shows how many leaves that corresponds to. A store refuses to list more than 65,536 keys at once, and an exchange that asked for more could never finish.
+/// The target number of keys in both nodes' lists combined. The first list of an exchange shows how many
+/// leaves that corresponds to. A store refuses to list more than 65,536 keys at once, and an exchange that
+/// asked for more could never finish.
 const KEYS_PER_LIST: usize = 1_024;
 /// How many times the repair timeout may double. With the default timeout, that allows about ten minutes.
 const DOUBLINGS_MAX: u32 = 7;
@@ -56,7 +66,8 @@ pub(crate) struct Exchanges {
     timer: Option<Instant>,
     /// The number of keys in the last repair step, and the total size of their values.
     last_repair: (usize, u64),
-    /// The number of consecutive exchanges, per partition and peer, whose repair step timed out without progress. The records may be large and the link slow, so each one doubles the timeout of the next.
+    /// The number of consecutive exchanges, per partition and peer, whose repair step timed out without
+    /// progress. The records may be large and the link slow, so each one doubles the timeout of the next.
     slow_repairs: BTreeMap<(Partition, NodeId), u32>,
     /// The number of differing keys found since the node started.
     pub keys_repaired: u64,
@@ -70,7 +81,8 @@ struct Exchange {
     peer: NodeId,
     partition: Partition,
     purpose: Purpose,
-    /// The outstanding request to the peer. Only a reply to this request is accepted, and only once: mistaking a duplicate for the reply to a later request would make the exchange miss differences.
+    /// The outstanding request to the peer. Only a reply to this request is accepted, and only once:
+    /// mistaking a duplicate for the reply to a later request would make the exchange miss differences.
     open_question: Option<OpId>,
     /// Whether some key could not be read or written, so that the node may still lack data of the partition.
     is_incomplete: bool,
@@ -152,7 +164,9 @@ impl Exchanges {
         })
     }
 
-    /// Starts the next exchange, or resumes a throttled one. An exchange that is still waiting for a reply has timed out and is abandoned. The timeout does not make the peer a suspect, because a live peer also stays silent if its store cannot answer.
+    /// Starts the next exchange, or resumes a throttled one. An exchange that is still waiting for a reply
+    /// has timed out and is abandoned. The timeout does not make the peer a suspect, because a live peer also
+    /// stays silent if its store cannot answer.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         self.timer = None;
         if let Some((step, batch)) = self.running.as_mut().and_then(|exchange| exchange.throttled.take()) {
@@ -244,7 +258,8 @@ impl Exchanges {
         self.continue_if_repaired(cx);
     }
 
-    /// Repairs the next `batch` keys, reading each one both locally (to send it to the peer) and from the peer.
+    /// Repairs the next `batch` keys, reading each one both locally (to send it to the peer) and from the
+    /// peer.
     fn repair(&mut self, cx: &mut Cx, batch: usize) {
         let Some(exchange) = &mut self.running else { return };
         let op = exchange.op;
@@ -292,7 +307,8 @@ impl Exchanges {
                 self.last_repair.1 += siblings.value_bytes();
                 cx.merge(key, siblings, None, Waiter::ExchangeMerge { op: exchange.op });
             }
-            // The peer is recovering too. This must not make the exchange incomplete, or two homes that lost their disks would wait for each other.
+            // The peer is recovering too. This must not make the exchange incomplete, or two homes that lost
+            // their disks would wait for each other.
             Err(ReplicaError::Recovering) => {}
             Err(_) => exchange.is_incomplete = true,
         }
@@ -330,14 +346,16 @@ impl Exchanges {
         self.running.as_mut().filter(|exchange| exchange.op == op)
     }
 
-    /// Returns the current exchange if `question` is its outstanding request to `peer`, and marks the request as answered.
+    /// Returns the current exchange if `question` is its outstanding request to `peer`, and marks the request
+    /// as answered.
     fn take_answered(&mut self, peer: NodeId, question: OpId) -> Option<&mut Exchange> {
         let exchange = self.running.as_mut().filter(|exchange| exchange.peer == peer)?;
         exchange.open_question.take_if(|open| *open == question)?;
         Some(exchange)
     }
 
-    /// Starts `step` with as many items as the background budget allows, or waits if the budget is exhausted. Finishes the exchange if nothing is left to do.
+    /// Starts `step` with as many items as the background budget allows, or waits if the budget is exhausted.
+    /// Finishes the exchange if nothing is left to do.
     fn start_step(&mut self, cx: &mut Cx, step: Step) {
         let repairs_max = self.repairs_max();
         let Some(exchange) = &mut self.running else { return };
@@ -405,7 +423,8 @@ impl Exchanges {
 
     fn finish(&mut self, cx: &mut Cx) {
         if let Some(exchange) = &mut self.running {
-            // A record that compared equal may come from a put that is not yet synced, and could still be lost in a crash.
+            // A record that compared equal may come from a put that is not yet synced, and could still be
+            // lost in a crash.
             if exchange.purpose != Purpose::Compare
                 && !core::mem::replace(&mut exchange.has_awaited_sync, true)
                 && !cx.has(Flaw::FetchCountsUnsynced)

@@ -1,4 +1,6 @@
-//! The order of exchanges: first the partitions that this node must fetch, then the pairs of homes that it leads. Also tracks when a lost partition is fully fetched, so that the node counts towards quorums for its keys again.
+//! The order of exchanges: first the partitions that this node must fetch, then the pairs of homes that it
+//! leads. Also tracks when a lost partition is fully fetched, so that the node counts towards quorums for its
+//! keys again.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -44,7 +46,10 @@ pub(crate) struct Schedule {
 impl Schedule {
     /// Rebuilds the schedule for the current ring.
     ///
-    /// Another member may have advanced to [`Phase::Switching`] before this node had fetched everything, either because it was unaware of a bucket with fewer homes, or because its release does not wait for homes that move up in the preference list. Gets then reach this node too early, so it must recover the missing partitions as if it had lost its disk.
+    /// Another member may have advanced to [`Phase::Switching`] before this node had fetched everything,
+    /// either because it was unaware of a bucket with fewer homes, or because its release does not wait for
+    /// homes that move up in the preference list. Gets then reach this node too early, so it must recover the
+    /// missing partitions as if it had lost its disk.
     pub fn on_ring_changed(&mut self, cx: &mut Cx) {
         let me = cx.me();
         let n = cx.n();
@@ -73,7 +78,8 @@ impl Schedule {
         receiving.into_iter().for_each(|partition| self.finish_partition_if_fetched(cx, partition));
     }
 
-    /// Stops fetching from nodes that have left the cluster. Either the other homes have the same data, or no node does.
+    /// Stops fetching from nodes that have left the cluster. Either the other homes have the same data, or no
+    /// node does.
     pub fn on_members_changed(&mut self, cx: &mut Cx) {
         let is_gone = |fetch: &Fetch| cx.env.cluster.is_gone(fetch.peer);
         let (gone, left): (Vec<Fetch>, _) = core::mem::take(&mut self.fetches).into_iter().partition(is_gone);
@@ -81,7 +87,8 @@ impl Schedule {
         gone.into_iter().for_each(|fetch| self.finish_partition_if_fetched(cx, fetch.partition));
     }
 
-    /// Schedules exchanges that fetch the `lost` partitions from the other homes, if this node is a home of them.
+    /// Schedules exchanges that fetch the `lost` partitions from the other homes, if this node is a home of
+    /// them.
     pub fn recover(&mut self, cx: &mut Cx, lost: Vec<Partition>) {
         let partitions = cx.env.cluster.ring.partitions();
         cx.env.recovering.extend(lost.into_iter().filter(|partition| partition.0 < partitions));
@@ -123,7 +130,9 @@ impl Schedule {
         Some((fetch.partition, fetch.peer, fetch.purpose))
     }
 
-    /// Returns the index of the next fetch that can start. A new home must wait until all members are sending it their writes. Recovery of a lost disk must not wait for that, because a member running on a stale disk does not learn of ring changes until the other members have recovered.
+    /// Returns the index of the next fetch that can start. A new home must wait until all members are sending
+    /// it their writes. Recovery of a lost disk must not wait for that, because a member running on a stale
+    /// disk does not learn of ring changes until the other members have recovered.
     fn next_fetch_index(&self, cx: &Cx) -> Option<usize> {
         if self.fetches.is_empty() {
             return None;
@@ -153,7 +162,8 @@ impl Schedule {
         self.finish_partition_if_fetched(cx, partition);
     }
 
-    /// Reports `partition` as complete once it has been fetched from all peers. From then on this node is an ordinary home.
+    /// Reports `partition` as complete once it has been fetched from all peers. From then on this node is an
+    /// ordinary home.
     fn finish_partition_if_fetched(&mut self, cx: &mut Cx, partition: Partition) {
         let is_open = |purpose| {
             self.fetches.iter().any(|fetch| (fetch.partition, fetch.purpose) == (partition, purpose))

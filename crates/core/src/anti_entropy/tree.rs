@@ -1,10 +1,12 @@
-//! The Merkle tree of one partition: four levels below the root with a fan-out of 16, which makes 65,536 leaves.
+//! The Merkle tree of one partition: four levels below the root with a fan-out of 16, which makes 65,536
+//! leaves.
 //!
-//! Each leaf covers an equal range of the partition's tokens. The hash of a leaf is the XOR of the hashes of its
-//! keys, and the hash of an inner node is the XOR of its leaves. A change to one key therefore changes only one
-//! stored hash, the order of changes does not matter, and an empty tree needs no memory.
+//! Each leaf covers an equal range of the partition's tokens. The hash of a leaf is the XOR of the hashes of
+//! its keys, and the hash of an inner node is the XOR of its leaves. A change to one key therefore changes
+//! only one stored hash, the order of changes does not matter, and an empty tree needs no memory.
 //!
-//! Only leaf hashes are stored. The hash of an inner node is needed once per exchange, and is computed from the leaves on demand.
+//! Only leaf hashes are stored. The hash of an inner node is needed once per exchange, and is computed from
+//! the leaves on demand.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -75,7 +77,8 @@ impl Leaf {
         Self((within >> 48) as u16)
     }
 
-    /// Returns the first and the last token of this leaf in `partition`, in a ring with `partitions` partitions.
+    /// Returns the first and the last token of this leaf in `partition`, in a ring with `partitions`
+    /// partitions.
     pub fn tokens(self, partition: Partition, partitions: u32) -> (Token, Token) {
         let bits = partitions.trailing_zeros();
         let first = if bits == 0 { 0 } else { u64::from(partition.0) << (64 - bits) };
@@ -115,7 +118,8 @@ impl MerkleTree {
     }
 }
 
-/// Hashes the states of one key. The input is the bucket type, bucket and key, followed by the digest of the state.
+/// Hashes the states of one key. The input is the bucket type, bucket and key, followed by the digest of the
+/// state.
 struct KeyHash {
     bytes: CanonicalBytes,
     names_len: usize,
@@ -169,7 +173,8 @@ mod tests {
         Key::new(b"b", format!("{name}").as_bytes())
     }
 
-    /// Compares two trees as an exchange does. Returns the number of hashes that one side sends, and the leaves that differ.
+    /// Compares two trees as an exchange does. Returns the number of hashes that one side sends, and the
+    /// leaves that differ.
     fn compare(ours: &MerkleTree, theirs: &MerkleTree) -> (usize, BTreeSet<u16>) {
         let mut sent = 1;
         let mut differing = BTreeSet::new();
@@ -230,8 +235,8 @@ mod tests {
             }
         }
 
-    /// In theory, the mean number of hashes is 1 + b + sum of b * b^i * (1 - (1 - b^-i)^k), with b = 16 children, i
-    /// from 1 to d - 1 for d = 4 levels, and k = 100 changed keys. This is 3,180.
+    /// In theory, the mean number of hashes is 1 + b + sum of b * b^i * (1 - (1 - b^-i)^k), with b = 16
+    /// children, i from 1 to d - 1 for d = 4 levels, and k = 100 changed keys. This is 3,180.
     #[test]
     #[ignore = "second tier: slow"]
     fn a_comparison_sends_as_many_hashes_as_theory_predicts() {

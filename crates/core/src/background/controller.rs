@@ -29,7 +29,9 @@ impl LatencySummary {
     }
 }
 
-/// Returns the rate for the next interval: halved if foreground accesses are too slow, and one step higher if they are comfortably fast or there are none. In between, the rate is unchanged, so that it does not oscillate around the target.
+/// Returns the rate for the next interval: halved if foreground accesses are too slow, and one step higher if
+/// they are comfortably fast or there are none. In between, the rate is unchanged, so that it does not
+/// oscillate around the target.
 pub(super) fn next_rate(rate: u32, summary: LatencySummary, limits: Limits) -> u32 {
     let Limits { target, floor, ceiling } = limits;
     let step = (ceiling.saturating_sub(floor)).div_ceil(STEPS);

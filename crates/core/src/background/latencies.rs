@@ -11,14 +11,15 @@ const SUB_WINDOWS: u64 = 12;
 /// The number of buckets per power of two, which gives a resolution of one eighth.
 const LINEAR: u64 = 1 << LINEAR_BITS;
 const LINEAR_BITS: u32 = 3;
-/// The highest power of two with its own buckets. The last bucket also counts all latencies of 2^31 us (36 minutes) or
-/// more.
+/// The highest power of two with its own buckets. The last bucket also counts all latencies of 2^31 us (36
+/// minutes) or more.
 const EXPONENT_MAX: u32 = 30;
 const BUCKETS: usize = ((EXPONENT_MAX - LINEAR_BITS + 2) as usize) * LINEAR as usize;
 
 type Counts = Box<[u32; BUCKETS]>;
 
-/// The latencies of the last window, in microseconds. There are at most thirteen sub-windows, with 232 counters each.
+/// The latencies of the last window, in microseconds. There are at most thirteen sub-windows, with 232
+/// counters each.
 #[derive(Debug)]
 pub(super) struct Latencies {
     sub_window_ns: u64,
@@ -74,7 +75,8 @@ impl Latencies {
         self.count
     }
 
-    /// Returns the quantile `part / whole` of the recorded latencies, rounded up by at most an eighth, or zero if there are none.
+    /// Returns the quantile `part / whole` of the recorded latencies, rounded up by at most an eighth, or
+    /// zero if there are none.
     pub fn quantile(&self, part: u64, whole: u64) -> Duration {
         if self.count == 0 {
             return Duration::ZERO;
@@ -97,7 +99,8 @@ impl Latencies {
     }
 }
 
-/// Returns the bucket of a latency. Each latency below [`LINEAR`] has its own bucket. Above that, there are [`LINEAR`] buckets per power of two.
+/// Returns the bucket of a latency. Each latency below [`LINEAR`] has its own bucket. Above that, there are
+/// [`LINEAR`] buckets per power of two.
 fn bucket(us: u64) -> usize {
     if us < LINEAR {
         return us as usize;

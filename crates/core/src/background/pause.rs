@@ -1,12 +1,16 @@
 //! Pauses between the steps of background work.
 //!
-//! No rate in records per second suits every machine, and the feedback loop reacts only once clients are waiting very long. The duration of a step, however, reflects how fast and how busy the nodes are right now, so a proportional pause leaves most of the time to clients on any machine. It also works on a joining node, which coordinates no requests and so has no latencies to measure.
+//! No rate in records per second suits every machine, and the feedback loop reacts only once clients are
+//! waiting very long. The duration of a step, however, reflects how fast and how busy the nodes are right
+//! now, so a proportional pause leaves most of the time to clients on any machine. It also works on a joining
+//! node, which coordinates no requests and so has no latencies to measure.
 
 use core::time::Duration;
 
 use crate::time::Instant;
 
-/// A step that would warrant a longer pause has mostly waited for the network or a timeout, so pausing longer would not help clients.
+/// A step that would warrant a longer pause has mostly waited for the network or a timeout, so pausing longer
+/// would not help clients.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// The last step of an exchange, or of a pass of handoff or hint delivery.
@@ -18,7 +22,8 @@ pub(crate) struct LastStep {
 }
 
 impl LastStep {
-    /// Returns the pause after this step, which ends at `now`. Step and pause together take no longer than `period_max`, unless the step alone does.
+    /// Returns the pause after this step, which ends at `now`. Step and pause together take no longer than
+    /// `period_max`, unless the step alone does.
     pub(super) fn pause(self, now: Instant, factor: u32, period_max: Duration) -> Duration {
         let took = now.since(self.began);
         took.saturating_mul(factor).min(period_max.saturating_sub(took)).min(PAUSE_MAX)

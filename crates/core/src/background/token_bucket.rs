@@ -1,19 +1,23 @@
 //! An integer token bucket that limits the rate of background work.
 //!
-//! Work reserves its tokens when it asks for them, even if it then has to wait for them to accrue, so it is served in request order. If it asked again after each wait, work that needs few tokens or polls more often would get them first, and hints could starve.
+//! Work reserves its tokens when it asks for them, even if it then has to wait for them to accrue, so it is
+//! served in request order. If it asked again after each wait, work that needs few tokens or polls more often
+//! would get them first, and hints could starve.
 
 use super::Admission;
 use crate::time::Instant;
 
 /// With a billion tokens per record, any rate per second is a whole number of tokens per nanosecond.
 const TOKENS_PER_RECORD: i64 = 1_000_000_000;
-/// A batch is one second's worth of work divided by this. Small batches limit the bursts that foreground requests queue behind.
+/// A batch is one second's worth of work divided by this. Small batches limit the bursts that foreground
+/// requests queue behind.
 const BATCHES_PER_SECOND: u32 = 50;
 const CAPACITY_BATCHES: u32 = 5;
 
 #[derive(Debug)]
 pub(super) struct TokenBucket {
-    /// The number of tokens. Negative if work was done or admitted on credit, in which case new work has to wait.
+    /// The number of tokens. Negative if work was done or admitted on credit, in which case new work has to
+    /// wait.
     balance: i64,
     filled_at: Instant,
 }
@@ -30,7 +34,9 @@ impl TokenBucket {
         self.balance = self.balance.saturating_add(earned).min(capacity(rate));
     }
 
-    /// Takes the tokens for `least` to `most` records, capped at one batch unless `least` is larger. If there are too few tokens, the work is scheduled for when there will be enough. Work larger than a batch needs only one batch of tokens to start, and later work waits for the rest to accrue.
+    /// Takes the tokens for `least` to `most` records, capped at one batch unless `least` is larger. If there
+    /// are too few tokens, the work is scheduled for when there will be enough. Work larger than a batch
+    /// needs only one batch of tokens to start, and later work waits for the rest to accrue.
     pub fn take(&mut self, now: Instant, rate: u32, least: u32, most: u32) -> Admission {
         let records = most.min(batch(rate)).max(least).max(1);
         let needed = tokens(records.min(batch(rate)));
@@ -39,7 +45,8 @@ impl TokenBucket {
         Admission { records, at: Instant(now.0.saturating_add(missing.div_ceil(u64::from(rate)))) }
     }
 
-    /// Takes the tokens for work that bypassed admission. The resulting debt is capped at the bucket's capacity, so that requests from peers cannot starve this node's own background work.
+    /// Takes the tokens for work that bypassed admission. The resulting debt is capped at the bucket's
+    /// capacity, so that requests from peers cannot starve this node's own background work.
     pub fn charge(&mut self, rate: u32, cost: u32) {
         let floor = self.balance.min(-capacity(rate));
         self.balance = self.balance.saturating_sub(tokens(cost)).max(floor);
@@ -63,7 +70,8 @@ mod tests {
     use super::*;
     use alloc::vec::Vec;
 
-    /// For any sequence of requests, work starts in request order, and only once all earlier work is covered by the rate or by the initially full bucket.
+    /// For any sequence of requests, work starts in request order, and only once all earlier work is covered
+    /// by the rate or by the initially full bucket.
     #[test]
     fn work_starts_in_order_and_not_before_it_is_earned() {
         fn law(rate: u32, requests: Vec<(u32, u32)>) -> bool {

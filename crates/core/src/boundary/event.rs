@@ -11,7 +11,8 @@ use crate::storage::Ticket;
 #[cfg(doc)]
 use crate::version::SIBLINGS_MAX;
 
-/// Something that happened on a node. The core does not log, so drivers turn events into log lines and metrics.
+/// Something that happened on a node. The core does not log, so drivers turn events into log lines and
+/// metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
     /// A put met its quorum with the help of a fallback.
@@ -26,9 +27,11 @@ pub enum Event {
     HintRedirected { home: NodeId, key: Key },
     /// A get coordinated by this node found more than one version.
     SiblingsRead { key: Key, count: u32 },
-    /// A put coordinated by this node left siblings that exceed a quarter of `siblings_bytes_max` or of [`SIBLINGS_MAX`].
+    /// A put coordinated by this node left siblings that exceed a quarter of `siblings_bytes_max` or of
+    /// [`SIBLINGS_MAX`].
     SiblingsLarge { key: Key, bytes: u64 },
-    /// This node rejected a put that would have added a sibling beyond `siblings_bytes_max` or [`SIBLINGS_MAX`].
+    /// This node rejected a put that would have added a sibling beyond `siblings_bytes_max` or
+    /// [`SIBLINGS_MAX`].
     SiblingRefused { key: Key, bytes: u64 },
     /// A get found a stale replica and sent it the missing data.
     ReadRepair { key: Key, node: NodeId },
@@ -42,29 +45,37 @@ pub enum Event {
     Suspected { node: NodeId },
     /// A message from `node` arrived, so it is no longer suspected.
     Alive { node: NodeId },
-    /// The 99th percentile of foreground latencies exceeded the target. This node has started to throttle background work, initially to `rate` records per second.
+    /// The 99th percentile of foreground latencies exceeded the target. This node has started to throttle
+    /// background work, initially to `rate` records per second.
     BackgroundThrottled { rate: u32, p99: Duration },
     /// Background work is back at its full rate.
     BackgroundRecovered,
     /// A storage operation failed.
     StorageFailed,
-    /// The store is stale: it holds less than it once acknowledged, or the other members remember a different run on it. This is boot `number`, and they have seen boot `seen`. The node stops serving until it has determined whether to keep its data or to restart on an empty disk.
+    /// The store is stale: it holds less than it once acknowledged, or the other members remember a different
+    /// run on it. This is boot `number`, and they have seen boot `seen`. The node stops serving until it has
+    /// determined whether to keep its data or to restart on an empty disk.
     OldCopy { seen: u64, number: u64 },
     /// A member's status changed, or this node learned of a new member.
     MemberChanged { node: NodeId, status: MemberStatus },
-    /// This node switched to another version of the ring. `phase` is `None` if no ownership change is in progress.
+    /// This node switched to another version of the ring. `phase` is `None` if no ownership change is in
+    /// progress.
     RingChanged { version: RingVersion, phase: Option<Phase> },
-    /// Two operators committed changes independently, and this node has switched from one commit to the other. The members carry out the losing commit's joins and leaves afterwards. Its other changes to weights and zones must be committed again.
+    /// Two operators committed changes independently, and this node has switched from one commit to the
+    /// other. The members carry out the losing commit's joins and leaves afterwards. Its other changes to
+    /// weights and zones must be committed again.
     RingSuperseded { lost: RingVersion, by: RingVersion },
     /// This node is a new home of the partition, and has durably received all its records.
     PartitionReceived { partition: Partition },
-    /// All homes of the key have durably stored this node's state of it, so this node, which is not a home, deleted its copy.
+    /// All homes of the key have durably stored this node's state of it, so this node, which is not a home,
+    /// deleted its copy.
     HandedOver { key: Key },
     /// This node's data for the partition was lost or stale, and has caught up with the other homes.
     PartitionRecovered { partition: Partition },
     /// This node ignored a message from a node whose cluster was bootstrapped differently.
     Foreign { node: NodeId },
-    /// The bucket has switched to resolving concurrent writes by timestamp: **acknowledged writes will be lost**.
+    /// The bucket has switched to resolving concurrent writes by timestamp: **acknowledged writes will be
+    /// lost**.
     LastWriteWins { bucket: Bucket },
     /// This node reaped a tombstone. All homes had it, and no node had anything older.
     Reaped { key: Key },
@@ -74,8 +85,11 @@ pub enum Event {
     RecordMended { key: Key },
     /// The metadata that every node stores on behalf of its driver has changed.
     MetadataChanged,
-    /// A put has waited too long for the update with this ticket. If the store has not started the update, the driver should cancel it and immediately complete it with [`StorageError::Failed`](crate::storage::StorageError). Only then can another node coordinate the put.
+    /// A put has waited too long for the update with this ticket. If the store has not started the update,
+    /// the driver should cancel it and immediately complete it with
+    /// [`StorageError::Failed`](crate::storage::StorageError). Only then can another node coordinate the put.
     StoreStalled { ticket: Ticket },
-    /// This node keeps the data of a stale or damaged store, because other members lack data too, and fetches the rest. Keys that were deleted and reaped in the meantime may reappear.
+    /// This node keeps the data of a stale or damaged store, because other members lack data too, and fetches
+    /// the rest. Keys that were deleted and reaped in the meantime may reappear.
     OldDataKept,
 }

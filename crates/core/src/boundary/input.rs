@@ -8,7 +8,8 @@ use crate::id::NodeId;
 use crate::internal::{Message, StorageCompletion};
 use crate::listing::ListingRequest;
 
-/// An input to a node. The sequence of `(now, input)` pairs is the node's trace, and replaying it gives bit-identical outputs.
+/// An input to a node. The sequence of `(now, input)` pairs is the node's trace, and replaying it gives
+/// bit-identical outputs.
 ///
 /// Trace digests depend on the order of the variants, so new ones go last.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -24,14 +25,17 @@ pub enum Input {
     Timeout,
     Admin(AdminRequest),
     Coverage(ListingRequest),
-    /// A get whose result determines a write, such as a precondition check. It is never a [sloppy read](crate::NodeConfig::fallbacks_fill_reads): fallbacks without the key do not count towards its quorum.
+    /// A get whose result determines a write, such as a precondition check. It is never a [sloppy
+    /// read](crate::NodeConfig::fallbacks_fill_reads): fallbacks without the key do not count towards its
+    /// quorum.
     GetForWrite(ClientRequest),
     /// A reading of a peer's clock. Produces no outputs, but can change the next timeout.
     Clock(ClockReading),
 }
 
 impl Input {
-    /// Returns the input as it appears in traces, where every get is a client request and clock readings are omitted.
+    /// Returns the input as it appears in traces, where every get is a client request and clock readings are
+    /// omitted.
     #[inline]
     pub fn traced(&self) -> Option<Cow<'_, Self>> {
         match self {

@@ -19,17 +19,22 @@ pub enum Output {
     Contact { node: NodeId, contact: Contact },
     /// A message to send. Delivery is best-effort.
     Send { to: NodeId, message: Message },
-    /// A storage request, whose result the driver passes back as [`Input::Storage`](crate::internal::Input::Storage).
+    /// A storage request, whose result the driver passes back as
+    /// [`Input::Storage`](crate::internal::Input::Storage).
     Storage(StorageRequest),
     /// An event to log or count. The node expects no input in return.
     Event(Event),
-    /// The driver must quarantine the store and restart this node on an empty one. The store is a stale copy: this is its boot `number`, but peers have seen the later boot `seen`. It may contain data that has since been deleted and reaped everywhere. The node ignores all further inputs. No acknowledged write is lost, because the other homes hold them, as after the loss of a disk.
+    /// The driver must quarantine the store and restart this node on an empty one. The store is a stale copy:
+    /// this is its boot `number`, but peers have seen the later boot `seen`. It may contain data that has
+    /// since been deleted and reaped everywhere. The node ignores all further inputs. No acknowledged write
+    /// is lost, because the other homes hold them, as after the loss of a disk.
     StartOver { seen: u64, number: u64 },
     /// Part of a listing, or an error, for the driver to send to a client.
     Coverage(ListingReply),
 }
 
-/// The buffer for a node's outputs. The caller of [`Node::handle`](crate::internal::Node::handle) owns and reuses it.
+/// The buffer for a node's outputs. The caller of [`Node::handle`](crate::internal::Node::handle) owns and
+/// reuses it.
 #[derive(Debug, Default)]
 pub struct Outbox(Vec<Output>);
 

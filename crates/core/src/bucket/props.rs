@@ -1,6 +1,9 @@
-//! Bucket properties: the number of homes of a key, the default quorums, and the handling of concurrent versions.
+//! Bucket properties: the number of homes of a key, the default quorums, and the handling of concurrent
+//! versions.
 //!
-//! Properties are part of the cluster state, with one [`Register`] per bucket. If two operators concurrently set properties of the same bucket, all nodes keep the complete set of one of them. The two sets are never mixed, because a mix has not been validated.
+//! Properties are part of the cluster state, with one [`Register`] per bucket. If two operators concurrently
+//! set properties of the same bucket, all nodes keep the complete set of one of them. The two sets are never
+//! mixed, because a mix has not been validated.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -15,13 +18,18 @@ use crate::key::Key;
 use crate::membership::{Cluster, Register};
 use crate::version::Policy;
 
-/// The maximum number of buckets with properties. Each side of a network partition enforces the limit separately, and the merged cluster keeps the properties of both sides even if that exceeds it.
+/// The maximum number of buckets with properties. Each side of a network partition enforces the limit
+/// separately, and the merged cluster keeps the properties of both sides even if that exceeds it.
 pub const PROPS_BUCKETS_MAX: usize = 1_024;
-/// The maximum number of buckets that have ever had properties. The cluster has to remember a reset, or a stale copy of the properties would undo it. The names from both sides of a network partition must fit into a state that every release can read.
+/// The maximum number of buckets that have ever had properties. The cluster has to remember a reset, or a
+/// stale copy of the properties would undo it. The names from both sides of a network partition must fit into
+/// a state that every release can read.
 const PROPS_NAMES_MAX: usize = 2 * PROPS_BUCKETS_MAX;
-/// The maximum combined length of bucket type and bucket name, for buckets with properties. Every node keeps these names in memory and gossips them.
+/// The maximum combined length of bucket type and bucket name, for buckets with properties. Every node keeps
+/// these names in memory and gossips them.
 pub const PROPS_NAME_BYTES_MAX: usize = 512;
-/// With up to this many buckets with properties, a key's bucket is found by linear scan instead of a map lookup.
+/// With up to this many buckets with properties, a key's bucket is found by linear scan instead of a map
+/// lookup.
 const BUCKETS_SCANNED_MAX: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -50,10 +58,14 @@ impl fmt::Display for Bucket {
     }
 }
 
-/// The properties that operators have set for a bucket or bucket type, named as in Riak. A property that is `None` is inherited from the bucket's type, or else from the node.
+/// The properties that operators have set for a bucket or bucket type, named as in Riak. A property that is
+/// `None` is inherited from the bucket's type, or else from the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Props {
-    /// The number of homes whose replies count, at most the cluster's N. Each partition still has N homes: the ring spreads them over distinct nodes, handoff moves them, and anti-entropy compares them. So with a lower `n_val`, the remaining homes get their copies through anti-entropy. The value can be changed while the bucket contains data, and gets still find that data.
+    /// The number of homes whose replies count, at most the cluster's N. Each partition still has N homes:
+    /// the ring spreads them over distinct nodes, handoff moves them, and anti-entropy compares them. So with
+    /// a lower `n_val`, the remaining homes get their copies through anti-entropy. The value can be changed
+    /// while the bucket contains data, and gets still find that data.
     pub n_val: Option<u8>,
     /// The default R for gets.
     pub r: Option<Quorum>,
@@ -71,17 +83,25 @@ pub struct Props {
     pub notfound_ok: Option<bool>,
     /// Whether a get returns "not found" as soon as a majority of the homes have no value.
     pub basic_quorum: Option<bool>,
-    /// Whether gets return all concurrent versions. `false` **loses acknowledged writes**: if two clients write concurrently, one of the versions is never returned, and the next write deletes it ([`Policy::OneValue`]).
+    /// Whether gets return all concurrent versions. `false` **loses acknowledged writes**: if two clients
+    /// write concurrently, one of the versions is never returned, and the next write deletes it
+    /// ([`Policy::OneValue`]).
     pub allow_mult: Option<bool>,
-    /// Whether the version with the latest timestamp wins, regardless of `allow_mult`. `true` **loses acknowledged writes**, and can even lose the later of two writes if it goes through a node whose clock is behind ([`Policy::LastWriteWins`]).
+    /// Whether the version with the latest timestamp wins, regardless of `allow_mult`. `true` **loses
+    /// acknowledged writes**, and can even lose the later of two writes if it goes through a node whose clock
+    /// is behind ([`Policy::LastWriteWins`]).
     pub last_write_wins: Option<bool>,
-    /// The data type of all values in a bucket type, fixed when the type is created. Has no effect on a bucket of the default type.
+    /// The data type of all values in a bucket type, fixed when the type is created. Has no effect on a
+    /// bucket of the default type.
     pub datatype: Option<Datatype>,
-    /// The precision of a bucket type with [`Datatype::Hll`]: a value has 2^precision registers. Can be reduced, but never increased.
+    /// The precision of a bucket type with [`Datatype::Hll`]: a value has 2^precision registers. Can be
+    /// reduced, but never increased.
     pub hll_precision: Option<u8>,
-    /// Whether each key of a bucket type is written only once, so that any one of several concurrent versions will do ([`Policy::OneValue`]). Fixed when the type is created.
+    /// Whether each key of a bucket type is written only once, so that any one of several concurrent versions
+    /// will do ([`Policy::OneValue`]). Fixed when the type is created.
     pub write_once: Option<bool>,
-    /// The default time to live of a write in seconds, or 0 for no expiry. Changing it affects only later writes.
+    /// The default time to live of a write in seconds, or 0 for no expiry. Changing it affects only later
+    /// writes.
     pub ttl: Option<u32>,
     /// Properties that Cartwheel stores but does not interpret.
     pub others: UnknownProps,
@@ -90,7 +110,8 @@ pub struct Props {
 pub const HLL_PRECISION_DEFAULT: u8 = 14;
 pub const HLL_PRECISIONS: core::ops::RangeInclusive<u8> = 4..=16;
 
-/// Nodes compare digests to detect whether they have the same state, and older releases do not know all properties. The newer properties are therefore hashed only if at least one of them is set.
+/// Nodes compare digests to detect whether they have the same state, and older releases do not know all
+/// properties. The newer properties are therefore hashed only if at least one of them is set.
 impl Hash for Props {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum, .. } = self;
@@ -99,7 +120,8 @@ impl Hash for Props {
         let Self { datatype, hll_precision, write_once, .. } = self;
         let others = self.encoded_others();
         if datatype.is_some() || hll_precision.is_some() || write_once.is_some() || !others.is_empty() {
-            // The marker distinguishes these properties from the next bucket, which would otherwise follow here. A bucket starts with the length of a list, which is never this large.
+            // The marker distinguishes these properties from the next bucket, which would otherwise follow
+            // here. A bucket starts with the length of a list, which is never this large.
             u64::MAX.hash(state);
             (datatype, hll_precision, write_once, others).hash(state);
         }
@@ -134,7 +156,8 @@ const fn unfit<T>(name: &'static str, why: &'static str) -> Result<T, PropsError
 }
 
 impl Props {
-    /// Overlays these properties on `before`. Those that are unset here keep their old value, and a quorum of [`Quorum::Default`] clears it.
+    /// Overlays these properties on `before`. Those that are unset here keep their old value, and a quorum of
+    /// [`Quorum::Default`] clears it.
     #[must_use]
     pub fn over(self, before: &Self) -> Self {
         let quorum = |asked: Option<Quorum>, before: Option<Quorum>| {
@@ -245,7 +268,8 @@ impl Props {
         Ok(())
     }
 
-    /// Returns the uninterpreted properties as nodes send and store them. They include `ttl`, so that older releases preserve it and compute the same digest.
+    /// Returns the uninterpreted properties as nodes send and store them. They include `ttl`, so that older
+    /// releases preserve it and compute the same digest.
     pub fn encoded_others(&self) -> UnknownProps {
         self.others.clone().with_ttl(self.ttl)
     }
@@ -264,7 +288,8 @@ impl Props {
     }
 }
 
-/// The properties in effect for a bucket: its own, falling back to its type's and then to the node's settings.
+/// The properties in effect for a bucket: its own, falling back to its type's and then to the node's
+/// settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EffectiveProps {
     /// The number of homes that a request contacts.
@@ -364,7 +389,8 @@ impl Cluster {
         if name == Key::DEFAULT_TYPE {
             return *defaults;
         }
-        // The type's creator decides how concurrent versions are handled. Until this node learns of that decision, it keeps all versions.
+        // The type's creator decides how concurrent versions are handled. Until this node learns of that
+        // decision, it keeps all versions.
         let defaults = EffectiveProps { policy: Policy::KeepSiblings, ..*defaults };
         self.props_of_type(name).map_or(defaults, |of_type| self.within_n(defaults.with(of_type)))
     }
@@ -374,7 +400,8 @@ impl Cluster {
         EffectiveProps { n: props.n.min(self.homes_per_key()), ..props }
     }
 
-    /// Returns the range of home counts with which `key` may have been written, given that its bucket currently has `n` homes.
+    /// Returns the range of home counts with which `key` may have been written, given that its bucket
+    /// currently has `n` homes.
     pub(crate) fn home_counts_of_key(&self, key: &Key, n: u8) -> RangeInclusive<u8> {
         self.home_counts(key.bucket_type(), key.bucket(), self.bucket_props(key), n)
     }
@@ -383,7 +410,9 @@ impl Cluster {
         self.home_counts(&bucket.bucket_type, &bucket.name, self.props.get(bucket), n)
     }
 
-    /// Properties do not record what they replaced, so any count is possible once they have been set twice, or if two initial settings conflicted. Before its first setting, a bucket had the home count of its type or of the cluster.
+    /// Properties do not record what they replaced, so any count is possible once they have been set twice,
+    /// or if two initial settings conflicted. Before its first setting, a bucket had the home count of its
+    /// type or of the cluster.
     fn home_counts(
         &self,
         bucket_type: &[u8],
@@ -430,7 +459,9 @@ impl Cluster {
             return Ok(());
         }
         let none = Props::default();
-        if before == none && self.props.values().filter(|register| register.value != none).count() >= PROPS_BUCKETS_MAX {
+        if before == none
+            && self.props.values().filter(|register| register.value != none).count() >= PROPS_BUCKETS_MAX
+        {
             return Err(PropsError::TooMany { limit: PROPS_BUCKETS_MAX });
         }
         if self.props.len() >= PROPS_NAMES_MAX && !self.props.contains_key(&bucket) {
@@ -441,14 +472,16 @@ impl Cluster {
         Ok(())
     }
 
-    /// Removes all properties of `bucket`, so that those of its type and the defaults of the nodes apply again.
+    /// Removes all properties of `bucket`, so that those of its type and the defaults of the nodes apply
+    /// again.
     pub fn reset_props(&mut self, by: NodeId, bucket: &Bucket) {
         if let Some(register) = self.props.get_mut(bucket) {
             register.set_if_different(by, Props::default());
         }
     }
 
-    /// Returns the buckets for which last-write-wins has been turned on since `before`. An empty bucket name stands for all buckets of the type.
+    /// Returns the buckets for which last-write-wins has been turned on since `before`. An empty bucket name
+    /// stands for all buckets of the type.
     pub(crate) fn newly_last_write_wins<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Bucket> {
         let is_last_write_wins =
             |props: Option<&Props>| props.is_some_and(|props| props.last_write_wins == Some(true));

@@ -1,8 +1,13 @@
 //! Bucket types: groups of buckets that share properties.
 //!
-//! An operator first *creates* a type with its properties, and then *activates* it. Clients can use only active types, and activation cannot be undone. Types are part of the cluster state. A bucket's properties override those of its type, which override the node's configuration. The type `default` always exists, has no properties of its own, and cannot be changed.
+//! An operator first *creates* a type with its properties, and then *activates* it. Clients can use only
+//! active types, and activation cannot be undone. Types are part of the cluster state. A bucket's properties
+//! override those of its type, which override the node's configuration. The type `default` always exists, has
+//! no properties of its own, and cannot be changed.
 //!
-//! If two operators create the same type on different sides of a network partition, all nodes end up with the complete set of properties of one of them, never a mix. If the type was activated on either side, it is active everywhere.
+//! If two operators create the same type on different sides of a network partition, all nodes end up with the
+//! complete set of properties of one of them, never a mix. If the type was activated on either side, it is
+//! active everywhere.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -13,12 +18,15 @@ use crate::id::NodeId;
 use crate::key::Key;
 use crate::membership::{Cluster, Register};
 
-/// The maximum number of bucket types in a cluster. Each side of a network partition enforces the limit separately, and the merged cluster keeps the types of both sides even if that exceeds it.
+/// The maximum number of bucket types in a cluster. Each side of a network partition enforces the limit
+/// separately, and the merged cluster keeps the types of both sides even if that exceeds it.
 pub const TYPES_MAX: usize = 256;
-/// The maximum length of a bucket type's name. Nodes store and send a type's properties as if they belonged to a bucket of the type `default`, and the limit for buckets includes the name of their type.
+/// The maximum length of a bucket type's name. Nodes store and send a type's properties as if they belonged
+/// to a bucket of the type `default`, and the limit for buckets includes the name of their type.
 const TYPE_NAME_BYTES_MAX: usize = PROPS_NAME_BYTES_MAX - Key::DEFAULT_TYPE.len();
 
-/// The data type of the values in a bucket type, named as in Riak. Bucket types without one contain plain data.
+/// The data type of the values in a bucket type, named as in Riak. Bucket types without one contain plain
+/// data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Datatype {
     Counter,

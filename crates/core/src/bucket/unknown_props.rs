@@ -1,4 +1,5 @@
-//! Bucket properties that Cartwheel stores but does not interpret. They are meaningful to Riak or to an application, which can read them back.
+//! Bucket properties that Cartwheel stores but does not interpret. They are meaningful to Riak or to an
+//! application, which can read them back.
 
 use alloc::collections::BTreeMap;
 use alloc::string::ToString;
@@ -7,12 +8,14 @@ use alloc::vec::Vec;
 /// The maximum number of uninterpreted properties for one bucket or bucket type.
 pub const OTHERS_MAX: usize = 64;
 pub const OTHER_NAME_BYTES_MAX: usize = 128;
-/// The maximum total size of the names and values for one bucket or bucket type. Every node keeps them in memory and gossips them.
+/// The maximum total size of the names and values for one bucket or bucket type. Every node keeps them in
+/// memory and gossips them.
 pub const OTHERS_BYTES_MAX: usize = 2_048;
 /// The maximum total size of the names and values across all buckets and bucket types of a cluster.
 pub const OTHERS_BYTES_OF_ALL_MAX: usize = 256 << 10;
 
-/// Not valid UTF-8, so no client can set it. This ensures that a `ttl` property that an older release merely stored does not start deleting values after an upgrade.
+/// Not valid UTF-8, so no client can set it. This ensures that a `ttl` property that an older release merely
+/// stored does not start deleting values after an upgrade.
 const TTL_NAME: &[u8] = b"\xffttl";
 
 /// The properties by name. Each value is the JSON text that was set, which the core does not parse.

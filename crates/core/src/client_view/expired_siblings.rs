@@ -1,4 +1,5 @@
-//! Hiding of expired values' tombstones when live values exist. No client deleted anything, so there is no conflict to resolve.
+//! Hiding of expired values' tombstones when live values exist. No client deleted anything, so there is no
+//! conflict to resolve.
 
 use crate::Answer;
 use crate::version::{Siblings, Version};
@@ -9,6 +10,7 @@ pub(super) fn without_expired_siblings(answer: Answer) -> Answer {
     if !answer.siblings.is_found() || !versions.iter().any(Version::has_expired) {
         return answer;
     }
-    let siblings = Siblings::from_versions(versions.iter().filter(|version| !version.has_expired()).cloned().collect());
+    let siblings =
+        Siblings::from_versions(versions.iter().filter(|version| !version.has_expired()).cloned().collect());
     Answer { siblings, seen: Some(answer.context()), ..answer }
 }

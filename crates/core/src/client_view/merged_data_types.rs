@@ -1,4 +1,5 @@
-//! Merging of a data type's concurrent versions, for clients that read its key as a plain object. Such clients cannot reconcile the versions, so they must not get them as siblings.
+//! Merging of a data type's concurrent versions, for clients that read its key as a plain object. Such
+//! clients cannot reconcile the versions, so they must not get them as siblings.
 
 use alloc::vec::Vec;
 
@@ -7,7 +8,10 @@ use crate::datatype::{Kind, MergedValue};
 use crate::id::RequestId;
 use crate::version::{Actor, Dot, Siblings, Value, Version, VersionVector};
 
-/// Returns `answer` with at most one version of each kind of data type, which includes the effect of concurrent deletes. Plain values remain siblings, and the context for the client's next write stays the same. If `request` wrote one of the versions, the merged version carries its ID, so that the client's retry is recognized.
+/// Returns `answer` with at most one version of each kind of data type, which includes the effect of
+/// concurrent deletes. Plain values remain siblings, and the context for the client's next write stays the
+/// same. If `request` wrote one of the versions, the merged version carries its ID, so that the client's
+/// retry is recognized.
 pub(super) fn with_merged_data_types(answer: Answer, request: RequestId) -> Answer {
     let versions = answer.siblings.versions();
     let is_plain = |version: &&Version| matches!(version.value, Value::Data(_));
@@ -37,7 +41,8 @@ fn merged_version(siblings: &Siblings, kind: Kind, asking: RequestId) -> Option<
     if latest.value == value {
         return Some(Version { request, ..latest.clone() });
     }
-    // A synthetic dot that no write has. The ETag is computed from it, so it must be the same on every node, and differ for different siblings.
+    // A synthetic dot that no write has. The ETag is computed from it, so it must be the same on every node,
+    // and differ for different siblings.
     let digest = siblings.digest().0;
     let actor = Actor { boot: (digest >> 64) as u64, sequence: digest as u64, ..latest.dot.actor };
     let dot = Dot { actor, ..latest.dot };

@@ -1,6 +1,8 @@
 //! Hiding of the duplicates of a write that was applied twice.
 //!
-//! If a node does not respond, the client retries the write at another node with the same request ID. If the first node applied the write after all, two equal siblings result. The client gets only one of them, with a context that covers both.
+//! If a node does not respond, the client retries the write at another node with the same request ID. If the
+//! first node applied the write after all, two equal siblings result. The client gets only one of them, with
+//! a context that covers both.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

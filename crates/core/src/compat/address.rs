@@ -1,6 +1,7 @@
 //! Encodes a member's [`Capabilities`] as comma-separated fields after its address.
 //!
-//! Earlier releases store and gossip an address unchanged. They would drop a new field of the cluster state, so nodes of two releases would never agree on that state.
+//! Earlier releases store and gossip an address unchanged. They would drop a new field of the cluster state,
+//! so nodes of two releases would never agree on that state.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,5 @@
-//! Encodes an [`Attempt`] in a version vector, as the dot of a node that does not exist. Every release then stores it, merges it, and carries it from a context into later writes.
+//! Encodes an [`Attempt`] in a version vector, as the dot of a node that does not exist. Every release then
+//! stores it, merges it, and carries it from a context into later writes.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -21,7 +22,8 @@ pub struct Attempt {
     pub request: RequestHash,
     /// The number of earlier attempts.
     pub number: u64,
-    /// Increases with each new attempt on the key, so that the oldest can be pruned. 0 until a coordinator has assigned it.
+    /// Increases with each new attempt on the key, so that the oldest can be pruned. 0 until a coordinator
+    /// has assigned it.
     pub serial: u64,
 }
 

@@ -19,7 +19,8 @@ use crate::ring::{Partition, Phase, RingVersion};
 use crate::storage::Ticket;
 
 frozen_enum! {
-    /// An input that every driver provides. The sequence of `(now, input)` pairs is a complete trace of a node.
+    /// An input that every driver provides. The sequence of `(now, input)` pairs is a complete trace of a
+    /// node.
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
     pub enum Input for internal::Input {
         /// A client's get or put, which is answered with [`Output::Reply`].
@@ -32,7 +33,8 @@ frozen_enum! {
         Timeout,
         /// An operator's request, which is answered with [`Output::AdminReply`].
         Admin(request: AdminRequest),
-        /// A request to start, continue or cancel a listing of keys, buckets or index entries. Results arrive as [`Output::Coverage`].
+        /// A request to start, continue or cancel a listing of keys, buckets or index entries. Results arrive
+        /// as [`Output::Coverage`].
         Coverage(request: ListingRequest),
     }
 }
@@ -43,14 +45,17 @@ frozen_enum! {
 pub enum NodeInput {
     /// An input that every driver provides.
     Base(Input),
-    /// A get whose result decides whether a write happens. It is never a [sloppy read](crate::NodeConfig::fallbacks_fill_reads): fallbacks without the key do not count towards its quorum.
+    /// A get whose result decides whether a write happens. It is never a [sloppy
+    /// read](crate::NodeConfig::fallbacks_fill_reads): fallbacks without the key do not count towards its
+    /// quorum.
     GetForWrite(ClientRequest),
     /// A reading of a peer's clock. This input has no outputs, but can change the next timeout.
     Clock(ClockReading),
 }
 
 impl NodeInput {
-    /// Converts to an [`Input`], for observers that only handle those. Returns `None` if there is no equivalent.
+    /// Converts to an [`Input`], for observers that only handle those. Returns `None` if there is no
+    /// equivalent.
     pub fn to_base(&self) -> Option<Cow<'_, Input>> {
         match self {
             Self::Base(input) => Some(Cow::Borrowed(input)),
@@ -102,7 +107,9 @@ frozen_enum! {
         Storage(request: StorageRequest as frozen),
         /// Something to log or count. The node expects no input in return.
         Event(event: Event as frozen),
-        /// The store is a stale copy: this is its boot `number`, but peers have seen boot `seen`. The driver must quarantine the store, and restart the node on an empty one. Until then, the node ignores all inputs.
+        /// The store is a stale copy: this is its boot `number`, but peers have seen boot `seen`. The driver
+        /// must quarantine the store, and restart the node on an empty one. Until then, the node ignores all
+        /// inputs.
         StartOver { seen: u64, number: u64 },
         /// The next part of a listing, or the error that ended it.
         Coverage(reply: ListingReply),
@@ -141,7 +148,8 @@ impl Outbox {
 }
 
 frozen_enum! {
-    /// Something that a node has done or noticed. Drivers turn events into log lines and metrics, because the core does not log.
+    /// Something that a node has done or noticed. Drivers turn events into log lines and metrics, because the
+    /// core does not log.
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
     pub enum Event for internal::Event {
         /// A put of `key` met its quorum with the help of a fallback.
@@ -156,13 +164,17 @@ frozen_enum! {
         HintRedirected { home: NodeId, key: Key },
         /// A get that this node coordinated found `count` concurrent versions of `key`.
         SiblingsRead { key: Key, count: u32 },
-        /// After a put that this node coordinated, the siblings of `key` exceed a quarter of `siblings_bytes_max` or of [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). Their values total `bytes`.
+        /// After a put that this node coordinated, the siblings of `key` exceed a quarter of
+        /// `siblings_bytes_max` or of [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). Their values total
+        /// `bytes`.
         SiblingsLarge { key: Key, bytes: u64 },
-        /// This node rejected a put that would have taken the siblings of `key` beyond `siblings_bytes_max` or [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). The stored values total `bytes`.
+        /// This node rejected a put that would have taken the siblings of `key` beyond `siblings_bytes_max`
+        /// or [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). The stored values total `bytes`.
         SiblingRefused { key: Key, bytes: u64 },
         /// A get found that `node` has an outdated state of `key`, and sent it the merged state.
         ReadRepair { key: Key, node: NodeId },
-        /// Anti-entropy found that this node and `peer` have different states of `key`. Each gets what only the other had.
+        /// Anti-entropy found that this node and `peer` have different states of `key`. Each gets what only
+        /// the other had.
         AntiEntropyRepair { key: Key, peer: NodeId },
         /// This node has forwarded a put of `key` to the node `to`, for it to coordinate.
         Forwarded { key: Key, to: NodeId },
@@ -172,19 +184,24 @@ frozen_enum! {
         Suspected { node: NodeId },
         /// `node` has been heard from, so it is no longer suspected.
         Alive { node: NodeId },
-        /// The 99th percentile of foreground latency, `p99`, has exceeded its target. Background work is throttled, initially to `rate` records per second.
+        /// The 99th percentile of foreground latency, `p99`, has exceeded its target. Background work is
+        /// throttled, initially to `rate` records per second.
         BackgroundThrottled { rate: u32, p99: Duration },
         /// Background work has returned to its full rate.
         BackgroundRecovered,
         /// The store failed to apply or sync an update.
         StorageFailed,
-        /// The store is a stale copy: this is its boot `number`, but peers have seen boot `seen`. The node stops serving until it knows whether to keep its data or to restart on an empty disk.
+        /// The store is a stale copy: this is its boot `number`, but peers have seen boot `seen`. The node
+        /// stops serving until it knows whether to keep its data or to restart on an empty disk.
         OldCopy { seen: u64, number: u64 },
         /// The member `node` is new to this node, or has changed its `status`.
         MemberChanged { node: NodeId, status: MemberStatus },
-        /// This node now uses a new `version` of the ring. `phase` is the step of the ownership change in progress, if there is one.
+        /// This node now uses a new `version` of the ring. `phase` is the step of the ownership change in
+        /// progress, if there is one.
         RingChanged { version: RingVersion, phase: Option<Phase> },
-        /// Two operators committed changes independently. This node followed the ring `lost`, and now follows `by`. The members still complete the joins and leaves of the lost commit, but its other weights and zones must be committed again.
+        /// Two operators committed changes independently. This node followed the ring `lost`, and now follows
+        /// `by`. The members still complete the joins and leaves of the lost commit, but its other weights
+        /// and zones must be committed again.
         RingSuperseded { lost: RingVersion, by: RingVersion },
         /// This node is a new home of `partition`, and has durably stored all its records.
         PartitionReceived { partition: Partition },
@@ -194,9 +211,11 @@ frozen_enum! {
         PartitionRecovered { partition: Partition },
         /// This node ignored a message from `node`, which belongs to a different cluster.
         Foreign { node: NodeId },
-        /// `bucket` now resolves concurrent writes by their timestamps, so **acknowledged writes will be lost**.
+        /// `bucket` now resolves concurrent writes by their timestamps, so **acknowledged writes will be
+        /// lost**.
         LastWriteWins { bucket: Bucket },
-        /// This node has permanently deleted the tombstone of `key`. All homes had it, and no node had an older version.
+        /// This node has permanently deleted the tombstone of `key`. All homes had it, and no node had an
+        /// older version.
         Reaped { key: Key },
         /// The stored record of `key` fails its checksum. This node asks the other homes for their states.
         RecordDamaged { key: Key },
@@ -204,9 +223,12 @@ frozen_enum! {
         RecordMended { key: Key },
         /// The metadata that all nodes store for their drivers has changed.
         MetadataChanged,
-        /// A put has waited too long for the update with this `ticket`. If the store has not started the update, the driver should cancel it and complete it as failed, so that another node can coordinate the put.
+        /// A put has waited too long for the update with this `ticket`. If the store has not started the
+        /// update, the driver should cancel it and complete it as failed, so that another node can coordinate
+        /// the put.
         StoreStalled { ticket: Ticket },
-        /// This node keeps the data of a stale or damaged store, because other members lack data too, and fetches the rest. Keys that have since been deleted and reaped may reappear.
+        /// This node keeps the data of a stale or damaged store, because other members lack data too, and
+        /// fetches the rest. Keys that have since been deleted and reaped may reappear.
         OldDataKept,
     }
 }

@@ -1,12 +1,15 @@
 //! Encodes a time in a [`Context`], because a [`Write`] and a forwarded put have no field for it.
 //!
-//! A context normally contains the time of the latest version that its client has read. Here, that field is set to one microsecond before the encoded time. [`Context::write_time`] leaves a gap of two, so a write that comes straight from its client never looks forwarded.
+//! A context normally contains the time of the latest version that its client has read. Here, that field is
+//! set to one microsecond before the encoded time. [`Context::write_time`] leaves a gap of two, so a write
+//! that comes straight from its client never looks forwarded.
 
 use crate::replica::Write;
 use crate::time::WallTime;
 use crate::version::Context;
 
-/// The timestamp that a write got on the node that forwarded it. The write keeps it, so that a delay does not make it look newer.
+/// The timestamp that a write got on the node that forwarded it. The write keeps it, so that a delay does not
+/// make it look newer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForwardedTime(pub WallTime);
 

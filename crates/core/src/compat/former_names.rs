@@ -1,6 +1,7 @@
 //! The names that public items had in earlier releases, so that existing programs still compile.
 //!
-//! Rename a tuple struct or an enum with `pub use`, because a type alias supports neither the constructor nor `use Enum::Variant`. The compiler does not warn when such a name is used.
+//! Rename a tuple struct or an enum with `pub use`, because a type alias supports neither the constructor nor
+//! `use Enum::Variant`. The compiler does not warn when such a name is used.
 
 use alloc::vec::Vec;
 
@@ -83,7 +84,8 @@ pub use crate::datatype::RemovalTarget as Removed;
 #[deprecated(note = "renamed to `MetadataValue`")]
 pub use crate::membership::MetadataValue as Opaque;
 
-/// Returns the owner of each partition, which is the first of its homes. `before` contains the current owners.
+/// Returns the owner of each partition, which is the first of its homes. `before` contains the current
+/// owners.
 #[deprecated(note = "`claim_homes` returns all homes of each partition")]
 pub fn claim(before: &[NodeId], claimants: &[Claimant], partitions: u32, n: u8) -> Vec<NodeId> {
     let homes = claim_homes(before, claimants, partitions, n);

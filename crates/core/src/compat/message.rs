@@ -34,7 +34,8 @@ frozen_enum! {
 }
 
 impl Callee {
-    /// Returns whether the called node accepts `message`. Another generation of the node only accepts those that report who the members are.
+    /// Returns whether the called node accepts `message`. Another generation of the node only accepts those
+    /// that report who the members are.
     pub fn takes(self, message: &Message) -> bool {
         self.accepts(&message.clone().into_open())
     }

@@ -1,4 +1,6 @@
-//! Encodes cluster-wide protocol state as entries of the drivers' [`Metadata`](crate::membership::Metadata), which every release stores, merges and gossips without understanding it. No name here can be that of a user or a grant, because those are JSON lists.
+//! Encodes cluster-wide protocol state as entries of the drivers' [`Metadata`](crate::membership::Metadata),
+//! which every release stores, merges and gossips without understanding it. No name here can be that of a
+//! user or a grant, because those are JSON lists.
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -24,7 +26,8 @@ const ANY_NODE: NodeId = NodeId(0);
 /// As the writer of [`UNREPLICATED_BOOTS_ENTRY`], encodes [`UnreplicatedBoots::are_shared`].
 const SHARED: NodeId = NodeId(1);
 
-/// A number that only increases. It is encoded as the count of its entry, because a merge keeps the higher count.
+/// A number that only increases. It is encoded as the count of its entry, because a merge keeps the higher
+/// count.
 #[derive(Clone, Copy, Debug)]
 pub enum Watermark {
     /// The highest fence under which tombstones were reaped.
@@ -86,7 +89,8 @@ fn numbered_name(prefix: [u8; 8], number: u64) -> [u8; 16] {
     name
 }
 
-/// The name is a hash, so that gets can look it up without allocating. A collision only makes them wait for more replies.
+/// The name is a hash, so that gets can look it up without allocating. A collision only makes them wait for
+/// more replies.
 fn competing_homes_name(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
     numbered_name(COMPETING_HOMES_PREFIX, xxh3_64_with_seed(bucket, xxh3_64(bucket_type)))
 }
@@ -119,7 +123,8 @@ impl Cluster {
         self.metadata.entry(name.into()).or_default().merge(&Register { count, ..Register::default() });
     }
 
-    /// Returns whether a bucket was created twice, with different values of `n_val`. An empty `bucket` means the bucket type.
+    /// Returns whether a bucket was created twice, with different values of `n_val`. An empty `bucket` means
+    /// the bucket type.
     pub(crate) fn had_competing_homes(&self, bucket_type: &[u8], bucket: &[u8]) -> bool {
         self.metadata.contains_key(&competing_homes_name(bucket_type, bucket)[..])
     }
@@ -185,7 +190,8 @@ impl Cluster {
         );
     }
 
-    /// Removes and returns the unreplicated boots of the node that saved this state. Unlike the other entries, they belong only on that node's disk.
+    /// Removes and returns the unreplicated boots of the node that saved this state. Unlike the other
+    /// entries, they belong only on that node's disk.
     pub(crate) fn take_unreplicated_boots(self: &mut Arc<Self>) -> Option<UnreplicatedBoots> {
         let entry = self.metadata.get(UNREPLICATED_BOOTS_ENTRY)?;
         let boots = UnreplicatedBoots {

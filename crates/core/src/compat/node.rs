@@ -5,7 +5,8 @@ use super::boundary::{Input, NodeInput, Outbox, Output};
 use crate::time::{Instant, Now};
 use crate::{Boot, Config, NodeConfig, Status, internal};
 
-/// One node of a cluster, as a state machine without I/O. The [crate documentation](crate) has the details. In short:
+/// One node of a cluster, as a state machine without I/O. The [crate documentation](crate) has the details.
+/// In short:
 ///
 /// - Open the store, create the node with [`Node::start`], and carry out the outputs in the outbox.
 /// - Pass every client request, peer message and storage completion to [`Node::handle`].
@@ -62,7 +63,8 @@ impl Node {
         self.handle_input(now, input.into(), out);
     }
 
-    /// Handles one input that arrived at `now`, and adds the resulting outputs to `out`. This is the only way to change a node.
+    /// Handles one input that arrived at `now`, and adds the resulting outputs to `out`. This is the only way
+    /// to change a node.
     pub fn handle_input(&mut self, now: Now, input: NodeInput, out: &mut Outbox) {
         self.node.handle(now, input.into_open(), &mut self.outbox);
         self.pass_outputs_on(out);
@@ -78,11 +80,13 @@ impl Node {
         self.node.status()
     }
 
-    /// Checks the invariants that must hold between two inputs. Simulators and tests call this after each [`Node::handle`].
+    /// Checks the invariants that must hold between two inputs. Simulators and tests call this after each
+    /// [`Node::handle`].
     ///
     /// # Panics
     ///
-    /// Panics if the state is inconsistent. The checks assume that peers follow the protocol, so do not call this in production.
+    /// Panics if the state is inconsistent. The checks assume that peers follow the protocol, so do not call
+    /// this in production.
     pub fn check_invariants(&self) {
         self.node.check_invariants();
     }

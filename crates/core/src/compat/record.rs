@@ -20,7 +20,8 @@ use crate::version::{Actor, Digest, Dot, Expiry, Policy, Siblings};
 pub struct Record {
     /// The state of the key. This is the only part that the node sends to other nodes.
     pub siblings: Siblings,
-    /// The last dot that this store issued for the key, or a [retention timestamp](Self::is_stamped) that encodes it.
+    /// The last dot that this store issued for the key, or a [retention timestamp](Self::is_stamped) that
+    /// encodes it.
     pub last_dot: Option<Dot>,
     /// The homes that still lack the state of this record, sorted and without duplicates.
     pub hints: Vec<NodeId>,
@@ -32,13 +33,15 @@ impl Record {
         self.clone().into_open().is_reapable()
     }
 
-    /// Returns the time from which [`ScanExpired`](crate::storage::StorageOp::ScanExpired) returns this record.
+    /// Returns the time from which [`ScanExpired`](crate::storage::StorageOp::ScanExpired) returns this
+    /// record.
     pub fn next_expiry(&self) -> Expiry {
         let due = self.clone().into_open().current_stamp().and_then(|stamp| stamp.due);
         due.map_or_else(|| self.siblings.next_expiry(), Expiry)
     }
 
-    /// Returns whether the tombstones of this record have a retention timestamp, and are only kept in case a node restarts on a stale disk.
+    /// Returns whether the tombstones of this record have a retention timestamp, and are only kept in case a
+    /// node restarts on a stale disk.
     pub fn is_stamped(&self) -> bool {
         self.clone().into_open().is_stamped()
     }
@@ -89,7 +92,8 @@ frozen_enum! {
     pub enum Update for internal::Update {
         /// Issues a dot for a client's `write`, and adds the new version to the record under `policy`.
         ///
-        /// - `made`: the dot that was issued for an earlier attempt of the request. If the record contains it, even if only in a causal history, no second dot is issued.
+        /// - `made`: the dot that was issued for an earlier attempt of the request. If the record contains
+        ///   it, even if only in a causal history, no second dot is issued.
         /// - `mint`: the actor to use if the record has none that may continue.
         /// - `continuous_since`: the first boot of this store whose actors may continue.
         /// - `past_entries_max`: the length to which the causal history is pruned.
@@ -105,23 +109,31 @@ frozen_enum! {
             policy: Policy,
             flaw: Option<Flaw>,
         },
-        /// Merges `siblings` from another node into the record under `policy`. Adds a hint for the home `owed`, if there is one.
+        /// Merges `siblings` from another node into the record under `policy`. Adds a hint for the home
+        /// `owed`, if there is one.
         Merge { siblings: Siblings, owed: Option<NodeId>, policy: Policy },
         /// Adds a hint for `home` to an existing record.
         Owe { home: NodeId },
-        /// Replaces the hint for `home`, which is no longer a home of the key, with hints for the nodes in `to`.
+        /// Replaces the hint for `home`, which is no longer a home of the key, with hints for the nodes in
+        /// `to`.
         Redirect { home: NodeId, to: Vec<NodeId> },
         /// Changes nothing. Once it is durable, all earlier updates are too.
         Confirm,
         /// Deletes the record, if its state still has the digest `held` and it has no hints.
         Drop { held: Digest },
-        /// Deletes the hint for `home`, if the state still has the digest `delivered`. `settled` decides whether the record outlives its last hint.
+        /// Deletes the hint for `home`, if the state still has the digest `delivered`. `settled` decides
+        /// whether the record outlives its last hint.
         Settle { home: NodeId, delivered: Digest, settled: LastHintAction },
-        /// Rebuilds a damaged record from `siblings`, the state of the other homes, merging under `policy`. This is the only update that a store applies to a record that fails its checksum, which it then treats as missing.
+        /// Rebuilds a damaged record from `siblings`, the state of the other homes, merging under `policy`.
+        /// This is the only update that a store applies to a record that fails its checksum, which it then
+        /// treats as missing.
         Salvage { siblings: Siblings, policy: Policy },
-        /// Applies the update `coordinate`, unless the siblings would grow beyond `siblings_bytes_max` or [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max` limits the resulting value instead.
+        /// Applies the update `coordinate`, unless the siblings would grow beyond `siblings_bytes_max` or
+        /// [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max`
+        /// limits the resulting value instead.
         CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> as frozen },
-        /// Replaces the values that have expired at `now` with tombstones, under `policy`. Also makes retained tombstones reapable again.
+        /// Replaces the values that have expired at `now` with tombstones, under `policy`. Also makes
+        /// retained tombstones reapable again.
         Expire { now: WallTime, policy: Policy },
     }
     after_opening = |update| from_merge(&update).unwrap_or(update);
@@ -135,7 +147,8 @@ frozen_enum! {
 impl Update {
     /// Applies this update to the `stored` record.
     ///
-    /// Returns the new record, or `None` if the store must delete it, and the change to report to the core. After an error, the store leaves the record unchanged.
+    /// Returns the new record, or `None` if the store must delete it, and the change to report to the core.
+    /// After an error, the store leaves the record unchanged.
     pub fn apply(&self, stored: Option<&Record>) -> Result<(Option<Record>, Change), UpdateError> {
         let stored = stored.cloned().map(Record::into_open);
         let (record, change) = self.clone().into_open().apply(stored.as_ref())?;
@@ -156,7 +169,8 @@ impl Update {
         }
     }
 
-    /// Returns whether this update only sets the retention timestamp of a tombstone. Such an update looks like a merge, but merges nothing.
+    /// Returns whether this update only sets the retention timestamp of a tombstone. Such an update looks
+    /// like a merge, but merges nothing.
     pub fn is_stamp(&self) -> bool {
         matches!(self.clone().into_open(), internal::Update::Stamp { .. })
     }

@@ -1,4 +1,5 @@
-//! Marks the [rescued](crate::startup::Rescue) writes of a former member, whose other messages are ignored. The mark is a hint for the sender itself.
+//! Marks the [rescued](crate::startup::Rescue) writes of a former member, whose other messages are ignored.
+//! The mark is a hint for the sender itself.
 
 use crate::id::NodeId;
 use crate::internal::Message;

@@ -29,7 +29,8 @@ pub fn split_dot_and_stamp(joined: Option<Dot>) -> (Option<Dot>, Option<Stamp>) 
 
 /// Encodes both the last dot and the stamp of `record` in the single dot that the released record has.
 ///
-/// The `state` of a current stamp follows from the siblings, so that field holds the position of the last dot in their context instead. A dot that is not in the context could not be continued anyway.
+/// The `state` of a current stamp follows from the siblings, so that field holds the position of the last dot
+/// in their context instead. A dot that is not in the context could not be continued anyway.
 pub fn join_in_record(record: &Record) -> Option<Dot> {
     let Some(mut stamp) = record.current_stamp() else { return record.last_dot };
     if stamp.since.is_some() {

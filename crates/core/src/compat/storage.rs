@@ -42,16 +42,19 @@ impl Frozen for StorageRequest {
 frozen_enum! {
     /// An operation of the store.
     ///
-    /// A scan returns at most `limit` records. If it has the field `after`, it goes in key order and starts after that key.
+    /// A scan returns at most `limit` records. If it has the field `after`, it goes in key order and starts
+    /// after that key.
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
     pub enum StorageOp for internal::StorageOp {
         /// Reads the versions of `key`.
         Read { key: Key },
         /// Runs [`Update::apply`] with `update` on the record of `key`.
         Apply { key: Key, update: Update as frozen },
-        /// Reads a page of the records that have a hint for `home`, up to [a maximum size](crate::storage::HINT_PAGE_BYTES_MAX).
+        /// Reads a page of the records that have a hint for `home`, up to [a maximum
+        /// size](crate::storage::HINT_PAGE_BYTES_MAX).
         ScanHints { home: NodeId, after: Option<Key>, limit: u32 },
-        /// Returns the hashes of `nodes` in the Merkle tree of `partition`. The tree must match the stored records at all times.
+        /// Returns the hashes of `nodes` in the Merkle tree of `partition`. The tree must match the stored
+        /// records at all times.
         TreeHashes { partition: Partition, nodes: Vec<TreeNode> },
         /// Lists the keys under `leaves` in the Merkle tree of `partition`.
         LeafKeys { partition: Partition, leaves: Vec<Leaf> },
@@ -65,7 +68,8 @@ frozen_enum! {
         SaveCluster { cluster: Arc<Cluster> },
         /// Lists the partitions that have at least one record.
         Occupied,
-        /// Reads the page of keys, buckets or index entries that `scan` describes. Keys that have only tombstones are left out.
+        /// Reads the page of keys, buckets or index entries that `scan` describes. Keys that have only
+        /// tombstones are left out.
         Scan { scan: Box<Scan> },
         /// Reads the records that are [due](crate::replica::Record::next_expiry) at `now`, earliest first.
         ScanExpired { now: WallTime, limit: u32; stamped_by = WallTime(0) },
@@ -80,15 +84,18 @@ frozen_enum! {
     pub enum StorageCompletion for internal::StorageCompletion {
         /// The result of [`StorageOp::Read`]. A key without a record has no versions.
         Read { ticket: Ticket, result: Result<Siblings, StorageError> },
-        /// The result of [`StorageOp::Apply`]. Later reads see the update, but it is **not durable** until [`Synced`](Self::Synced).
+        /// The result of [`StorageOp::Apply`]. Later reads see the update, but it is **not durable** until
+        /// [`Synced`](Self::Synced).
         Applied { ticket: Ticket, result: Result<Result<Change, UpdateError>, StorageError> as frozen },
-        /// The result of [`StorageOp::ScanHints`]. The last page has fewer records and fewer bytes than the limits.
+        /// The result of [`StorageOp::ScanHints`]. The last page has fewer records and fewer bytes than the
+        /// limits.
         Hints { ticket: Ticket, result: Result<Vec<(Key, Siblings)>, StorageError> },
         /// The result of [`StorageOp::TreeHashes`]: one hash for each requested node, in order.
         TreeHashes { ticket: Ticket, result: Result<Vec<TreeHash>, StorageError> },
         /// The result of [`StorageOp::LeafKeys`]: the keys, each with the digest of its versions.
         LeafKeys { ticket: Ticket, result: Result<Vec<(Key, Digest)>, StorageError> },
-        /// The result of [`StorageOp::ScanPartition`], [`StorageOp::ScanTombstones`] or [`StorageOp::ScanExpired`].
+        /// The result of [`StorageOp::ScanPartition`], [`StorageOp::ScanTombstones`] or
+        /// [`StorageOp::ScanExpired`].
         Page { ticket: Ticket, result: Result<Page, StorageError> },
         /// The result of [`StorageOp::Names`]: one summary for each requested key, in order.
         Names { ticket: Ticket, result: Result<Vec<RecordSummary>, StorageError> },
@@ -102,9 +109,12 @@ frozen_enum! {
         SyncFailed,
         /// The result of [`StorageOp::Scan`].
         Found { ticket: Ticket, result: Result<EntryPage, StorageError> },
-        /// The number of `commits` in the store, counted over all boots. The driver sends this first after a start, and before each `Synced`.
+        /// The number of `commits` in the store, counted over all boots. The driver sends this first after a
+        /// start, and before each `Synced`.
         Holds { commits: u64 },
-        /// The store found damage and has a new ID. It may lack records of `partitions`, and if `may_hold_reaped` is set, it may contain values whose tombstones were reaped. The driver sends this right after the first `Holds` of a start.
+        /// The store found damage and has a new ID. It may lack records of `partitions`, and if
+        /// `may_hold_reaped` is set, it may contain values whose tombstones were reaped. The driver sends
+        /// this right after the first `Holds` of a start.
         Damaged { partitions: Vec<Partition>, may_hold_reaped: bool },
     }
 }

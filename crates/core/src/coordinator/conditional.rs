@@ -1,10 +1,16 @@
-//! Puts that start with a get: conditional puts (Riak's `if_none_match` and `if_not_modified`), and data type operations on a node that may be behind.
+//! Puts that start with a get: conditional puts (Riak's `if_none_match` and `if_not_modified`), and data type
+//! operations on a node that may be behind.
 //!
-//! A conditional put is applied if the result of the get meets its condition. This is not atomic: two clients can both meet their condition at the same time. Their writes then become siblings, like any concurrent writes.
+//! A conditional put is applied if the result of the get meets its condition. This is not atomic: two clients
+//! can both meet their condition at the same time. Their writes then become siblings, like any concurrent
+//! writes.
 //!
-//! A client that retries a conditional put may find its own write. The condition was met when that write was applied, so it is not checked again if the coordinator remembers the request, or the get finds its version.
+//! A client that retries a conditional put may find its own write. The condition was met when that write was
+//! applied, so it is not checked again if the coordinator remembers the request, or the get finds its
+//! version.
 //!
-//! For a data type operation, the coordinator merges the result of the get into its own record. It does so if it has no [lease](super::leases), and before it tells a client that the element to remove does not exist.
+//! For a data type operation, the coordinator merges the result of the get into its own record. It does so if
+//! it has no [lease](super::leases), and before it tells a client that the element to remove does not exist.
 
 use super::Caller;
 use crate::boundary::{Answer, Condition, UnmetCondition};

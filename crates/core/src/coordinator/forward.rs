@@ -1,11 +1,18 @@
 //! Forwards a put to a coordinator in the preference list of its key (section 4.5 of the Dynamo paper).
 //!
-//! A message can be delayed indefinitely, so a node that did not reply may still act on it. If it applied the put then, the write would exist under two dots, and the second would survive a delete of the first. So forwarding has two steps:
+//! A message can be delayed indefinitely, so a node that did not reply may still act on it. If it applied the
+//! put then, the write would exist under two dots, and the second would survive a delete of the first. So
+//! forwarding has two steps:
 //!
-//! 1. This node *offers* the put to one candidate after another, until one is ready. An [offer](super::offers) has no side effects. This node is a candidate too, so no put fails for lack of a coordinator.
-//! 2. It lets that candidate *proceed*. From then on, no other node gets the put, unless the coordinator reports that it has not applied it.
+//! 1. This node *offers* the put to one candidate after another, until one is ready. An
+//!    [offer](super::offers) has no side effects. This node is a candidate too, so no put fails for lack of a
+//!    coordinator.
+//! 2. It lets that candidate *proceed*. From then on, no other node gets the put, unless the coordinator
+//!    reports that it has not applied it.
 //!
-//! If the coordinator stops replying, this node looks for the write on the homes, and finishes the put under the dot that it finds there. If no home has the write, the outcome is unknown, and the client gets a timeout.
+//! If the coordinator stops replying, this node looks for the write on the homes, and finishes the put under
+//! the dot that it finds there. If no home has the write, the outcome is unknown, and the client gets a
+//! timeout.
 //!
 //! A node on an earlier release applies an offered put immediately.
 
@@ -84,7 +91,8 @@ impl ForwardedPuts {
         self.running.len()
     }
 
-    /// Returns whether a put of `key` is being forwarded. It may have read a state of the key, and may send that to other nodes.
+    /// Returns whether a put of `key` is being forwarded. It may have read a state of the key, and may send
+    /// that to other nodes.
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.values().any(|forward| forward.put.key == *key)
     }
@@ -105,7 +113,8 @@ impl ForwardedPuts {
         let _never_returned = self.forward_to(cx, candidates, caller, put);
     }
 
-    /// Forwards the put to another node, because this node's disk has a backlog. The disk may only be slow, so the put comes back if no available node accepts it.
+    /// Forwards the put to another node, because this node's disk has a backlog. The disk may only be slow,
+    /// so the put comes back if no available node accepts it.
     pub fn start_elsewhere_first(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) -> ReturnedPut {
         let mut candidates = candidates(cx, &put);
         candidates.retain(|node| *node != cx.me() && !cx.env.is_unavailable(*node));
@@ -160,7 +169,8 @@ impl ForwardedPuts {
         }
     }
 
-    /// Keeps waiting for `from`, because the offer, the reply or a state for the homes is still being transferred.
+    /// Keeps waiting for `from`, because the offer, the reply or a state for the homes is still being
+    /// transferred.
     pub fn on_in_transit(&mut self, cx: &mut Cx, from: NodeId, op: OpId) {
         let Some(forward) = self.running.get_mut(&op) else { return };
         // Searches are repeated, so their replies would keep a put alive that nobody is working on.
@@ -178,7 +188,8 @@ impl ForwardedPuts {
         }
     }
 
-    /// Handles a declined offer. If the put itself is invalid, it fails, because the next node would decline it too.
+    /// Handles a declined offer. If the put itself is invalid, it fails, because the next node would decline
+    /// it too.
     pub fn on_declined(&mut self, cx: &mut Cx, from: NodeId, op: OpId, error: ClientError) -> ReturnedPut {
         let forward = self.running.get_mut(&op).filter(|forward| forward.coordinator.is_none())?;
         let index = forward.undecided.iter().position(|node| *node == from)?;
@@ -191,7 +202,8 @@ impl ForwardedPuts {
         if was_asked_last { self.try_next(cx, op) } else { None }
     }
 
-    /// Handles the coordinator's result. One that could not start has applied nothing, so the next candidate gets the put.
+    /// Handles the coordinator's result. One that could not start has applied nothing, so the next candidate
+    /// gets the put.
     pub fn on_reply(
         &mut self,
         cx: &mut Cx,
@@ -277,7 +289,8 @@ impl ForwardedPuts {
             Some(next) if next == cx.me() => {
                 let ForwardedPut { caller, mut put, undecided, .. } = self.end(cx, op)?;
                 if put.may_be_applied || !undecided.is_empty() {
-                    // The put has waited, and later ones may have overtaken it, so the write keeps its timestamp.
+                    // The put has waited, and later ones may have overtaken it, so the write keeps its
+                    // timestamp.
                     let write = Arc::make_mut(&mut put.write);
                     write.context = write.context.with_forwarded_time(ForwardedTime(write.written_at));
                 }
@@ -367,7 +380,8 @@ impl ForwardedPut {
         self.wait(cx, op);
     }
 
-    /// Asks the coordinator whether it is still working on the put. If it did not answer the last time, also searches the homes.
+    /// Asks the coordinator whether it is still working on the put. If it did not answer the last time, also
+    /// searches the homes.
     fn watch_coordinator(&mut self, cx: &mut Cx, op: OpId) {
         let Some(coordinator) = &mut self.coordinator else { return };
         if !coordinator.has_ended {
@@ -432,7 +446,8 @@ fn is_about_node(error: &ClientError) -> bool {
     matches!(error, ClientError::Overloaded { .. } | ClientError::StorageFailed | ClientError::NotAMember)
 }
 
-/// Returns how long a coordinator may be silent before the put times out. This is generous, because a busy coordinator may be about to succeed.
+/// Returns how long a coordinator may be silent before the put times out. This is generous, because a busy
+/// coordinator may be about to succeed.
 fn patience(cx: &Cx) -> Duration {
     (4 * cx.env.config.forward_timeout).max(cx.env.config.request_timeout / 2)
 }

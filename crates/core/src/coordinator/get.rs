@@ -1,6 +1,8 @@
 //! The coordinator's side of a get (sections 4.5 and 4.8 of the Dynamo paper).
 //!
-//! 1. [`Gets::start`] sends a read to each of the key's N *homes*, its primary replicas. If a home is suspected to be down, the next fallback in the preference list is asked as well, because it may hold a hinted copy.
+//! 1. [`Gets::start`] sends a read to each of the key's N *homes*, its primary replicas. If a home is
+//!    suspected to be down, the next fallback in the preference list is asked as well, because it may hold a
+//!    hinted copy.
 //! 2. [`Gets::on_read_reply`] merges each reply into the result. Concurrent versions survive as siblings.
 //! 3. Once R nodes have replied, the client gets the result.
 //! 4. Once all have replied, [read repair](repair) updates the homes that were behind.
@@ -287,7 +289,8 @@ impl Get {
         read.reply = Some(result);
     }
 
-    /// Returns `true` if the quorum is met, but an outstanding reply may contain versions that the quorum lacks. May send more reads.
+    /// Returns `true` if the quorum is met, but an outstanding reply may contain versions that the quorum
+    /// lacks. May send more reads.
     fn awaits_more_replies(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let searches_other_homes = self.search_other_homes(cx, op);
         let doubts_stale_homes = self.double_check_stale_homes(cx, op);
@@ -297,7 +300,8 @@ impl Get {
             || self.awaits_former_homes(cx)
     }
 
-    /// Merges the replies again if the bucket's policy has changed, because the old policy may have hidden siblings.
+    /// Merges the replies again if the bucket's policy has changed, because the old policy may have hidden
+    /// siblings.
     fn follow_policy(&mut self, cx: &Cx) {
         let policy = cx.policy(&self.key);
         if policy != self.policy {

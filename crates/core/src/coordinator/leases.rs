@@ -1,8 +1,14 @@
-//! Leases, by which a node knows that it has every delete, so that it can update a data type without reading the key first.
+//! Leases, by which a node knows that it has every delete, so that it can update a data type without reading
+//! the key first.
 //!
-//! An operation is applied to the coordinator's copy. If that copy has missed a delete, the deleted counts and grow-only elements come back. A read before each operation would prevent this, at the cost of a round trip. So a node that updates data types asks all members for a *lease*. A member grants it if it has no hints for the node, and until the lease expires, it acknowledges no delete that the node has not stored. A node with leases from all members has therefore stored every acknowledged delete.
+//! An operation is applied to the coordinator's copy. If that copy has missed a delete, the deleted counts
+//! and grow-only elements come back. A read before each operation would prevent this, at the cost of a round
+//! trip. So a node that updates data types asks all members for a *lease*. A member grants it if it has no
+//! hints for the node, and until the lease expires, it acknowledges no delete that the node has not stored. A
+//! node with leases from all members has therefore stored every acknowledged delete.
 //!
-//! Restarts, pauses and partitions need no special handling, because the leases expire. A lease expires by whichever clock gets there first, because the monotonic one stops while a machine is suspended.
+//! Restarts, pauses and partitions need no special handling, because the leases expire. A lease expires by
+//! whichever clock gets there first, because the monotonic one stops while a machine is suspended.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::time::Duration;
@@ -29,7 +35,8 @@ pub(crate) struct Leases {
     has_failed: bool,
     /// When the last lease expires that each peer may have from this node.
     granted_until: BTreeMap<NodeId, Instant>,
-    /// The peers that missed a delete from this node, each with the time by which the node with its hint will have stopped granting leases.
+    /// The peers that missed a delete from this node, each with the time by which the node with its hint will
+    /// have stopped granting leases.
     refused_until: BTreeMap<NodeId, Instant>,
 }
 
@@ -92,7 +99,8 @@ impl Leases {
         self.has_failed
     }
 
-    /// `has_open_delete` is whether this node has acknowledged a delete, or is about to, that `from` has not stored yet.
+    /// `has_open_delete` is whether this node has acknowledged a delete, or is about to, that `from` has not
+    /// stored yet.
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, has_open_delete: bool) {
         let now = cx.time();
         let end = now + term(cx);
@@ -102,7 +110,8 @@ impl Leases {
         if cx.env.hint_totals.has_hints(from) || leases.refused_until.contains_key(&from) {
             return;
         }
-        // Later deletes wait even if this request is denied. Otherwise a steady stream of deletes would prevent every grant.
+        // Later deletes wait even if this request is denied. Otherwise a steady stream of deletes would
+        // prevent every grant.
         leases.granted_until.insert(from, end);
         if !has_open_delete {
             cx.send(from, Message::Lease(LeaseMessage::Grant { op }));
@@ -114,7 +123,8 @@ impl Leases {
         self.granted_until.get(&peer).copied().unwrap_or_default()
     }
 
-    /// Records that a delete finished without `peer`. The node with the hint may have granted a lease just before it got the hint.
+    /// Records that a delete finished without `peer`. The node with the hint may have granted a lease just
+    /// before it got the hint.
     pub fn on_missed_delete(cx: &mut Cx, peer: NodeId) {
         let until = cx.time() + term(cx);
         cx.env.leases.refused_until.insert(peer, until);

@@ -1,12 +1,22 @@
-//! The coordinator's side of listings of keys, buckets and index entries. [`crate::listing`] describes their guarantees.
+//! The coordinator's side of listings of keys, buckets and index entries. [`crate::listing`] describes their
+//! guarantees.
 //!
-//! The coordinator merges a few *streams*, each of which reads some partitions from one node, page by page. A node has more than one stream if it has taken over partitions from another. A stream requests its next page only when it has run out of entries and the caller is waiting for more. So a caller that stops reading only costs memory, at most one page per stream. Any page can be requested again, because the other nodes keep no state for a listing.
+//! The coordinator merges a few *streams*, each of which reads some partitions from one node, page by page. A
+//! node has more than one stream if it has taken over partitions from another. A stream requests its next
+//! page only when it has run out of entries and the caller is waiting for more. So a caller that stops
+//! reading only costs memory, at most one page per stream. Any page can be requested again, because the other
+//! nodes keep no state for a listing.
 //!
-//! If a node does not reply, the coordinator retries once. After that, other homes continue the stream from the last entry that the node returned. A node that cannot serve some of its partitions keeps the rest.
+//! If a node does not reply, the coordinator retries once. After that, other homes continue the stream from
+//! the last entry that the node returned. A node that cannot serve some of its partitions keeps the rest.
 //!
-//! During a long listing, all homes of a partition may fail one after another. The coordinator then forgets these failures, and asks the homes again after a pause. The listing fails only if every home is suspected or has a failing store.
+//! During a long listing, all homes of a partition may fail one after another. The coordinator then forgets
+//! these failures, and asks the homes again after a pause. The listing fails only if every home is suspected
+//! or has a failing store.
 //!
-//! If a bucket's number of homes may have increased, some keys may exist only on the first homes of their partition until anti-entropy has copied them, so a listing reads from those. Like a get, it does not wait for one that is down, but uses another home instead.
+//! If a bucket's number of homes may have increased, some keys may exist only on the first homes of their
+//! partition until anti-entropy has copied them, so a listing reads from those. Like a get, it does not wait
+//! for one that is down, but uses another home instead.
 
 mod merge;
 mod plan;
@@ -60,9 +70,11 @@ struct ActiveListing {
 
 #[derive(Clone, Copy, Debug)]
 struct HomeCounts {
-    /// The smallest number of homes with which a key may have been written. Only the first `least` homes have all keys.
+    /// The smallest number of homes with which a key may have been written. Only the first `least` homes have
+    /// all keys.
     least: u8,
-    /// The current number of homes, which for a list of buckets is that of their type. The homes after the first `least` may lack keys, so they only replace unavailable ones.
+    /// The current number of homes, which for a list of buckets is that of their type. The homes after the
+    /// first `least` may lack keys, so they only replace unavailable ones.
     now: u8,
 }
 
@@ -91,7 +103,8 @@ struct PendingScan {
 enum Attempt {
     First,
     Second,
-    /// All homes have failed, or this node is waiting for clock readings. The coordinator tries again when the timer fires.
+    /// All homes have failed, or this node is waiting for clock readings. The coordinator tries again when
+    /// the timer fires.
     Paused,
 }
 
@@ -185,7 +198,8 @@ impl Listings {
         }
     }
 
-    /// Handles the result of a local scan. If this node is no longer a home of all the partitions, the scan fails, because it may lack records that were handed off and deleted.
+    /// Handles the result of a local scan. If this node is no longer a home of all the partitions, the scan
+    /// fails, because it may lack records that were handed off and deleted.
     pub fn on_scanned(&mut self, cx: &mut Cx, scan: &LocalScan, found: Result<EntryPage, StorageError>) {
         let result = scan.check_partitions(cx).and(found.map_err(|_| Refusal::StorageFailed));
         if scan.from == cx.me() {
@@ -221,7 +235,8 @@ impl Listings {
         }
         let is_requested = |one: &&Partition| partitions.binary_search(one).is_ok();
         let failed: &[Partition] = match why {
-            // A refusal must list one of the requested partitions. Otherwise treat all as failed, or the request would be retried forever.
+            // A refusal must list one of the requested partitions. Otherwise treat all as failed, or the
+            // request would be retried forever.
             Refusal::NotHere(some) if some.iter().any(|one| is_requested(&one)) => some,
             _ => partitions,
         };
@@ -232,7 +247,8 @@ impl Listings {
         self.replace_stream(cx, op);
     }
 
-    /// Replaces the stream that is waiting for the page `op` with streams from other homes. If all homes have failed, but some may answer later, the stream pauses first.
+    /// Replaces the stream that is waiting for the page `op` with streams from other homes. If all homes have
+    /// failed, but some may answer later, the stream pauses first.
     fn replace_stream(&mut self, cx: &mut Cx, op: OpId) {
         let Some((call, listing, index)) = self.waiting_for(op) else { return };
         let mut stream = listing.streams.swap_remove(index);
@@ -353,7 +369,8 @@ impl HomeCounts {
         match query {
             Query::Keys { bucket, .. } | Query::Index { bucket, .. } => of_bucket(bucket),
             Query::Buckets { bucket_type } => {
-                // One bucket with few homes must not make the listing depend on every node. If the first home of its keys is unavailable, the result may lack that bucket.
+                // One bucket with few homes must not make the listing depend on every node. If the first home
+                // of its keys is unavailable, the result may lack that bucket.
                 let now =
                     cluster.effective_props_of_type(bucket_type, &defaults).n.min(cluster.homes_per_get());
                 let without_props = Bucket { bucket_type: bucket_type.to_vec(), name: Vec::new() };
@@ -448,7 +465,8 @@ impl LocalScan {
                 && ring.is_home_of(me, *partition, n)
                 && !cx.env.recovering.contains(partition)
         };
-        let missing: Vec<Partition> = self.partitions.iter().copied().filter(|partition| !is_here(partition)).collect();
+        let missing: Vec<Partition> =
+            self.partitions.iter().copied().filter(|partition| !is_here(partition)).collect();
         if missing.is_empty() { Ok(()) } else { Err(Refusal::NotHere(missing)) }
     }
 }

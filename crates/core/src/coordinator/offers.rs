@@ -1,6 +1,7 @@
 //! The puts that other nodes have [offered](super::forward) to this one, held until it may proceed.
 //!
-//! Each offer gets a new single-use ticket. So no duplicate or late message makes this node apply a put twice, and after a restart it applies none that was offered before.
+//! Each offer gets a new single-use ticket. So no duplicate or late message makes this node apply a put
+//! twice, and after a restart it applies none that was offered before.
 
 use alloc::collections::BTreeMap;
 
@@ -20,7 +21,8 @@ pub(crate) struct Offers {
     /// The waiting puts, each with the time at which it is dropped.
     by_ticket: BTreeMap<OpId, (Caller, PutRequest, Instant)>,
     value_bytes: u64,
-    /// The identities of the latest puts that were allowed to proceed. They depend on the values, so no message may contain them, or a recording with redacted values could not be replayed.
+    /// The identities of the latest puts that were allowed to proceed. They depend on the values, so no
+    /// message may contain them, or a recording with redacted values could not be replayed.
     executed: BTreeMap<OpId, (Caller, RequestId, Needs)>,
 }
 
@@ -33,7 +35,8 @@ impl Offers {
         self.value_bytes < WAITING_VALUE_BYTES_MAX
     }
 
-    /// Holds the put, and tells `from` that this node is ready. That node answers immediately unless it fails, so the put is held no longer than the default request timeout.
+    /// Holds the put, and tells `from` that this node is ready. That node answers immediately unless it
+    /// fails, so the put is held no longer than the default request timeout.
     pub fn add(&mut self, cx: &mut Cx, from: NodeId, op: OpId, put: PutRequest) {
         let ticket = cx.next_op();
         let until = put.expires_at.min(cx.time() + cx.env.config.request_timeout);

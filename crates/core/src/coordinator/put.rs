@@ -1,11 +1,16 @@
 //! The coordinator's side of a put (sections 4.5 and 4.6 of the Dynamo paper).
 //!
-//! 1. [`Puts::start`] has the local store apply the write. That gives it a *dot*, the unique name of a write, and replaces the versions that the client had read. Concurrent versions stay as siblings.
+//! 1. [`Puts::start`] has the local store apply the write. That gives it a *dot*, the unique name of a write,
+//!    and replaces the versions that the client had read. Concurrent versions stay as siblings.
 //! 2. [`Puts::on_applied`] sends the resulting state to the key's other *homes*, its primary replicas.
-//! 3. [`Puts::on_durable`] and [`Puts::on_write_reply`] count the durable copies. The client gets its acknowledgement when there are W.
-//! 4. If a home is suspected, rejects the write or does not reply, a fallback stores it with a [hint](hints). The put continues after the acknowledgement, until every home has the write or a durable hint.
+//! 3. [`Puts::on_durable`] and [`Puts::on_write_reply`] count the durable copies. The client gets its
+//!    acknowledgement when there are W.
+//! 4. If a home is suspected, rejects the write or does not reply, a fallback stores it with a [hint](hints).
+//!    The put continues after the acknowledgement, until every home has the write or a durable hint.
 //!
-//! [`Slots`] tracks which node stands in for which home. Once the store has the write, no other node may coordinate it, because it would get a second dot. But any node can replicate a write that already has its dot.
+//! [`Slots`] tracks which node stands in for which home. Once the store has the write, no other node may
+//! coordinate it, because it would get a second dot. But any node can replicate a write that already has its
+//! dot.
 //!
 //! The modules beside this path can be skipped on a first reading:
 //!
@@ -77,7 +82,8 @@ impl Puts {
             Retry::Handled => return,
         };
         if cx.time() > request.expires_at {
-            // This node was paused. Meanwhile the client may have retried the write elsewhere, and overwritten it.
+            // This node was paused. Meanwhile the client may have retried the write elsewhere, and
+            // overwritten it.
             return answer_caller(cx, caller, Err(request.timeout()));
         }
         if let Some(error) = request.unreachable_quorum(cx) {
@@ -99,7 +105,8 @@ impl Puts {
         self.running.insert(op, Box::new(put));
     }
 
-    /// Sends the new state to the other replicas. The local store has applied the write, but not synced it yet.
+    /// Sends the new state to the other replicas. The local store has applied the write, but not synced it
+    /// yet.
     pub fn on_applied(&mut self, cx: &mut Cx, op: OpId, change: &Change) {
         let Some(put) = self.running.get_mut(&op).filter(|put| put.new_state.is_none()) else { return };
         let state = NewState { siblings: change.siblings.clone(), dot: change.dot };
@@ -138,7 +145,8 @@ impl Puts {
                 put.count_copy(me, from);
                 put.slots.record_stored(from);
             }
-            // The write was sent before tombstones were reaped. Resend it under the new fence, unless this node could not adopt that fence because its own disk may be stale.
+            // The write was sent before tombstones were reaped. Resend it under the new fence, unless this
+            // node could not adopt that fence because its own disk may be stale.
             Err(ReplicaError::Fenced(fence)) => {
                 if let Some(hint_home) =
                     put.slots.pending_write(from).filter(|_| cx.env.cluster.fence >= fence)
@@ -157,7 +165,8 @@ impl Puts {
         self.advance(cx, op);
     }
 
-    /// Acknowledges the write when W is met, and finishes the put when every home has the write or a durable hint.
+    /// Acknowledges the write when W is met, and finishes the put when every home has the write or a durable
+    /// hint.
     fn advance(&mut self, cx: &mut Cx, op: OpId) {
         let later_context = if cx.has(Flaw::ContextOfLaterWrites) { self.latest_context(op) } else { None };
         let Some(put) = self.running.get_mut(&op) else { return };
@@ -167,7 +176,8 @@ impl Puts {
                 return;
             }
             let NewState { siblings, dot } = put.new_state.clone().unwrap_or_default();
-            // The response has the state that this write produced, because its client has not seen later writes.
+            // The response has the state that this write produced, because its client has not seen later
+            // writes.
             let mut answer = Answer::new(&siblings, put.policy, dot, put.tally.by().to_vec());
             answer.seen = later_context.or(answer.seen);
             if answer.by.iter().any(|&node| !put.slots.is_home(node)) {

@@ -1,6 +1,7 @@
 //! Sloppy quorums: how many replies a request [needs](Needs), and the [tally](Tally) of those that it has.
 //!
-//! R, W, PR and PW count **distinct nodes that replied successfully**, never messages or errors. In a put, a home and its fallback share one vote (`put/slots.rs`).
+//! R, W, PR and PW count **distinct nodes that replied successfully**, never messages or errors. In a put, a
+//! home and its fallback share one vote (`put/slots.rs`).
 
 mod planted_bugs;
 
@@ -12,7 +13,8 @@ use crate::config::Config;
 use crate::id::NodeId;
 
 impl Quorum {
-    /// Returns the number of nodes that this quorum requires of `n` homes. `default` replaces [`Quorum::Default`].
+    /// Returns the number of nodes that this quorum requires of `n` homes. `default` replaces
+    /// [`Quorum::Default`].
     pub fn resolve(self, default: Self, n: u8) -> Result<u8, InvalidRequest> {
         let count = match if self == Self::Default { default } else { self } {
             Self::One => 1,
@@ -55,7 +57,8 @@ impl Needs {
         Ok(Self { n, total, homes: resolve_optional(options.pw, props.pw, n)?, sloppy: options.sloppy })
     }
 
-    /// Checks that a node with `config` can meet these needs. They may come from another node, which may have newer bucket properties.
+    /// Checks that a node with `config` can meet these needs. They may come from another node, which may have
+    /// newer bucket properties.
     pub fn validate(&self, config: &Config) -> Result<(), InvalidRequest> {
         self.validate_for(config.n)
     }
@@ -65,7 +68,8 @@ impl Needs {
         if self.sloppy { self.homes } else { self.homes.max(self.total) }
     }
 
-    /// Returns whether any set of nodes that meets these needs also meets `other`. If `other` has a lower N, it counts the last homes as fallbacks.
+    /// Returns whether any set of nodes that meets these needs also meets `other`. If `other` has a lower N,
+    /// it counts the last homes as fallbacks.
     pub(crate) fn implies(self, other: Self) -> bool {
         let remaining_homes = self.homes_min().saturating_sub(self.n.saturating_sub(other.n));
         self.total >= other.total && remaining_homes >= other.homes_min() && (other.sloppy || !self.sloppy)
@@ -142,7 +146,8 @@ pub enum Role {
     Fallback,
 }
 
-/// The sets of homes in which a vote counts. During an ownership change, a put needs a quorum among both the old and the new homes.
+/// The sets of homes in which a vote counts. During an ownership change, a put needs a quorum among both the
+/// old and the new homes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum HomeSet {
     /// The homes whose replies count for a get.
@@ -181,7 +186,8 @@ impl Tally {
         Self { second: Some(SetTally::default()), ..Self::new(needs) }
     }
 
-    /// Caps the votes that each set needs at its number of homes. That is at least a quorum for the set's own N, so its gets still see the put.
+    /// Caps the votes that each set needs at its number of homes. That is at least a quorum for the set's own
+    /// N, so its gets still see the put.
     #[must_use]
     pub(crate) fn within(mut self, [first, second]: [u8; 2]) -> Self {
         self.first.n = Some(first);
@@ -240,7 +246,8 @@ impl Tally {
         &self.by
     }
 
-    /// Returns the error for a request that has timed out. If enough nodes have replied, but too few of them are homes, more time would not have helped, so the quorum is reported as unmet instead.
+    /// Returns the error for a request that has timed out. If enough nodes have replied, but too few of them
+    /// are homes, more time would not have helped, so the quorum is reported as unmet instead.
     pub fn timeout(&self, total: QuorumKind, homes: QuorumKind) -> ClientError {
         let (quorum, needed, got) = self.missed(total, homes);
         if quorum == homes {
@@ -252,7 +259,8 @@ impl Tally {
 
     /// Returns the quorum that is not met, the replies that it needs, and the replies so far.
     ///
-    /// The quorum is `total` if too few nodes have replied, and otherwise `homes`. The numbers are those of the first set of homes that falls short.
+    /// The quorum is `total` if too few nodes have replied, and otherwise `homes`. The numbers are those of
+    /// the first set of homes that falls short.
     pub fn missed(&self, total: QuorumKind, homes: QuorumKind) -> (QuorumKind, u8, u8) {
         let missing_set = if self.first.meets(self.needs, 0) { self.second.as_ref() } else { None };
         let count = missing_set.unwrap_or(&self.first);
@@ -435,7 +443,8 @@ mod tests {
         assert_eq!(write_needs(&WriteOptions { node_confirms: Some(3), ..write }, &props), Ok((3, 0)));
     }
 
-    /// The bucket's quorums are meant for three homes, and are reduced for a request with two. A quorum of three in the request itself is rejected.
+    /// The bucket's quorums are meant for three homes, and are reduced for a request with two. A quorum of
+    /// three in the request itself is rejected.
     #[test]
     fn bucket_quorums_are_reduced_for_a_request_with_fewer_homes() {
         let all = Quorum::Count(3);

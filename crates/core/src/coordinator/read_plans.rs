@@ -1,4 +1,5 @@
-//! Connects gets to their [read policy](crate::read_policy): reports the outcome of each read, and asks for its decisions.
+//! Connects gets to their [read policy](crate::read_policy): reports the outcome of each read, and asks for
+//! its decisions.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -101,7 +102,8 @@ impl ReadPlanner {
         }
     }
 
-    /// Adds a sample to the smoothed latency of `node`. An error or a missing reply counts as the full replica timeout.
+    /// Adds a sample to the smoothed latency of `node`. An error or a missing reply counts as the full
+    /// replica timeout.
     pub(super) fn add_latency(&mut self, node: NodeId, took: Option<Duration>) {
         if self.policy != ReadPolicy::AllAtOnce {
             self.latencies.entry(node).or_default().add(took.unwrap_or(self.replica_timeout));

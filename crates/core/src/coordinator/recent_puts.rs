@@ -1,6 +1,7 @@
 //! A queue of recent puts, indexed by request ID and key.
 //!
-//! On a busy node, every put enters such a queue and evicts the oldest. The queue is too large for the CPU caches, so the index is kept small, at eight bytes per put, and the puts themselves never move.
+//! On a busy node, every put enters such a queue and evicts the oldest. The queue is too large for the CPU
+//! caches, so the index is kept small, at eight bytes per put, and the puts themselves never move.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use core::time::Duration;
@@ -35,7 +36,8 @@ impl Retention {
 /// A key can be long, so a slot has only its hash.
 type Slot<T> = Option<(RequestId, u128, T)>;
 
-/// The key is part of a put's identity, because clients choose request IDs independently: the same ID for another key is a different put.
+/// The key is part of a put's identity, because clients choose request IDs independently: the same ID for
+/// another key is a different put.
 #[derive(Debug)]
 pub(crate) struct RecentPuts<T> {
     /// Oldest first. A removed put leaves an empty slot.
@@ -44,7 +46,8 @@ pub(crate) struct RecentPuts<T> {
     times: VecDeque<Instant>,
     /// The number of the first slot. Slots are numbered in order, and the numbers wrap around.
     first: u32,
-    /// Each element has the [`fingerprint`] of a put in its high half, and the number of its slot in the low half.
+    /// Each element has the [`fingerprint`] of a put in its high half, and the number of its slot in the low
+    /// half.
     index: BTreeSet<u64>,
 }
 

@@ -1,6 +1,8 @@
 //! The recent puts that other nodes have coordinated, and replicated to this one.
 //!
-//! A client may retry a put that another coordinator has applied, even after its version was replaced or deleted. If this node knows the dot of that version, it does not issue a second one, which would make the write reappear.
+//! A client may retry a put that another coordinator has applied, even after its version was replaced or
+//! deleted. If this node knows the dot of that version, it does not issue a second one, which would make the
+//! write reappear.
 
 use super::recent_puts::{RecentPuts, Retention};
 use crate::id::RequestId;

@@ -11,7 +11,8 @@ use crate::invariants::ends;
 use crate::key::Key;
 use crate::version::{Dot, Value, Version};
 
-/// The maximum total size of the remembered responses. Beyond it, older puts keep only their dots, so a retry has to wait for W nodes again.
+/// The maximum total size of the remembered responses. Beyond it, older puts keep only their dots, so a retry
+/// has to wait for W nodes again.
 const ANSWERS_BYTES_MAX: u64 = 16 << 20;
 
 /// Approximate sizes in memory: of a version without its value and causal history, and of a dot.
@@ -24,7 +25,8 @@ pub(crate) enum RequestStatus {
     Running(OpId),
     /// Too few nodes stored the write in time. A retry sends the version again, under the same dot.
     Tried(Dot),
-    /// The put succeeded. `answer` is its response, and the quorum that it met. If that has been dropped, or a retry needs a stronger quorum, the version is sent again.
+    /// The put succeeded. `answer` is its response, and the quorum that it met. If that has been dropped, or
+    /// a retry needs a stronger quorum, the version is sent again.
     Done { dot: Dot, answer: Option<Box<(Answer, Needs)>> },
 }
 
@@ -64,7 +66,8 @@ impl RequestMemory {
         self.insert_ended(request, key, status, retention);
     }
 
-    /// Records that the operation `op` has ended, having issued `dot`. If it did not succeed, the put may be retried.
+    /// Records that the operation `op` has ended, having issued `dot`. If it did not succeed, the put may be
+    /// retried.
     pub fn record_end(
         &mut self,
         request: RequestId,
@@ -128,7 +131,8 @@ impl RequestStatus {
     }
 }
 
-/// Returns the approximate size of `answer` in memory, or `None` if it contains a data type. The content of a data type says little about its size in memory, and every operation creates another copy.
+/// Returns the approximate size of `answer` in memory, or `None` if it contains a data type. The content of a
+/// data type says little about its size in memory, and every operation creates another copy.
 fn bytes_of(answer: &Answer) -> Option<u64> {
     let dots = |version: &Version| version.past.entries().len() as u64;
     let bytes = |version: &Version| match &version.value {

@@ -1,14 +1,25 @@
-//! A PN-counter. For each actor it holds the sum of all increments, the sum of all decrements, and the dot of the latest change, which a map needs in order to remove the counter.
+//! A PN-counter. For each actor it holds the sum of all increments, the sum of all decrements, and the dot of
+//! the latest change, which a map needs in order to remove the counter.
 //!
-//! Only the actor itself changes its [`Count`], and always under a new dot, so the later of two copies of a count is the correct one.
+//! Only the actor itself changes its [`Count`], and always under a new dot, so the later of two copies of a
+//! count is the correct one.
 //!
-//! An increment must count only once, however often it is retried, and a client retries at another node if a coordinator does not respond. Each count therefore remembers its latest requests, and a request that any count remembers is not counted again.
+//! An increment must count only once, however often it is retried, and a client retries at another node if a
+//! coordinator does not respond. Each count therefore remembers its latest requests, and a request that any
+//! count remembers is not counted again.
 //!
-//! Two coordinators can count the same request before either learns of the other's change. Both counts then remember the request. [`Counter::value`] includes it only for the lowest actor, and every other actor subtracts it from its own count on its next change.
+//! Two coordinators can count the same request before either learns of the other's change. Both counts then
+//! remember the request. [`Counter::value`] includes it only for the lowest actor, and every other actor
+//! subtracts it from its own count on its next change.
 //!
-//! This memory is bounded: a node's counts together remember its latest [`REQUESTS_MAX`] requests. Beyond that, they keep the requests that another actor still has to subtract, and the numbered retries that the key remembers. While the node is out of contact with a member, they forget nothing until they hold [`KEPT_REQUESTS_MAX`].
+//! This memory is bounded: a node's counts together remember its latest [`REQUESTS_MAX`] requests. Beyond
+//! that, they keep the requests that another actor still has to subtract, and the numbered retries that the
+//! key remembers. While the node is out of contact with a member, they forget nothing until they hold
+//! [`KEPT_REQUESTS_MAX`].
 //!
-//! A restarted node may continue as a new actor, and then never changes the old actor's count again. It may, however, forget that count's requests without a new dot, because they only serve to detect retries. If two copies of the same count differ, a merge forgets whatever either has forgotten.
+//! A restarted node may continue as a new actor, and then never changes the old actor's count again. It may,
+//! however, forget that count's requests without a new dot, because they only serve to detect retries. If two
+//! copies of the same count differ, a merge forgets whatever either has forgotten.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -71,7 +82,9 @@ impl Counter {
         self.0.values().map(|count| 16 + 10 * count.recent.len() as u64).sum()
     }
 
-    /// Adds `amount` under the dot of `edit`, unless some count remembers its request. If the actor's count already has that dot, the same operation lists this counter more than once, and the amount is added as well.
+    /// Adds `amount` under the dot of `edit`, unless some count remembers its request. If the actor's count
+    /// already has that dot, the same operation lists this counter more than once, and the amount is added as
+    /// well.
     pub(super) fn increment(&mut self, edit: &Edit<'_>, amount: i64) {
         let dot = edit.dot;
         let request = request_hash(edit.request);
@@ -93,19 +106,22 @@ impl Counter {
         self.forget_requests_of_earlier_actors(edit);
     }
 
-    /// Collapses all counts into one. It remembers the latest requests of each, because a home may still continue an old count.
+    /// Collapses all counts into one. It remembers the latest requests of each, because a home may still
+    /// continue an old count.
     pub(super) fn rewrite(&mut self, dot: Dot) {
         let value = self.value();
         let share = REQUESTS_MAX / self.0.len().max(1);
         let mut seen = BTreeSet::new();
         let latest = self.0.values().flat_map(|count| count.recent.iter().rev().take(share));
-        let recent = latest.copied().filter(|entry| entry.amount != 0 && seen.insert(entry.request)).collect();
+        let recent =
+            latest.copied().filter(|entry| entry.amount != 0 && seen.insert(entry.request)).collect();
         let increments = value.max(0).unsigned_abs();
         let decrements = value.min(0).unsigned_abs();
         self.0 = [(dot.actor, Count { counter: dot.counter, increments, decrements, recent })].into();
     }
 
-    /// Limits the requests that all actors of the editing node remember between them. The node's other actors make no more changes, because it has moved on to the actor of `edit`.
+    /// Limits the requests that all actors of the editing node remember between them. The node's other actors
+    /// make no more changes, because it has moved on to the actor of `edit`.
     fn forget_requests_of_earlier_actors(&mut self, edit: &Edit<'_>) {
         let actor = edit.dot.actor;
         let max = edit.limits.names_max;
@@ -161,7 +177,8 @@ impl Count {
         *sum = sum.saturating_add(size);
     }
 
-    /// Adds an amount to the latest request. If the request's total overflows 64 bits, the saturated value is what is remembered, and what may later be subtracted.
+    /// Adds an amount to the latest request. If the request's total overflows 64 bits, the saturated value is
+    /// what is remembered, and what may later be subtracted.
     fn add_to_latest(&mut self, amount: i64) {
         self.add(amount);
         if let Some(latest) = self.recent.last_mut() {
@@ -183,7 +200,8 @@ impl Count {
         }
     }
 
-    /// Forgets all but the latest `max` requests. Keeps those whose first attempt may be on an unreachable node, and those that are open, meaning that one of two actors still has to subtract them.
+    /// Forgets all but the latest `max` requests. Keeps those whose first attempt may be on an unreachable
+    /// node, and those that are open, meaning that one of two actors still has to subtract them.
     fn forget(&mut self, max: usize, edit: &Edit<'_>, is_open: impl Fn(u64) -> bool) {
         let old = |count: &Self| count.recent.len().saturating_sub(max);
         // Older releases cannot read longer counts, and none arise while such nodes are members.

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use super::map::Field;
 use crate::version::{Dot, VersionVector};
 
-/// Removes whose clients had seen dots that this replica lacks, grouped by the missing dots. An element that arrives with one of those dots is removed on arrival. Once all missing dots have arrived, the remove is complete and is dropped.
+/// Removes whose clients had seen dots that this replica lacks, grouped by the missing dots. An element that
+/// arrives with one of those dots is removed on arrival. Once all missing dots have arrived, the remove is
+/// complete and is dropped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DeferredRemovals(pub BTreeMap<Vec<Dot>, BTreeSet<Removal>>);
 
@@ -42,7 +44,8 @@ impl Arrivals<'_> {
     pub fn awaited(&self, seen: &VersionVector, clock: &VersionVector) -> Option<Vec<Dot>> {
         let seen = seen.actor_entries();
         let open: Vec<Dot> = seen.iter().copied().filter(|&dot| !self.is_settled(dot, clock)).collect();
-        // Otherwise the client may have read content that has expired here, and that another home has renewed.
+        // Otherwise the client may have read content that has expired here, and that another home has
+        // renewed.
         let has_read_this_value =
             || seen.iter().any(|&dot| clock.counter(dot.actor) > 0 && !self.deleted.contains_version_of(dot));
         let is_done = open.is_empty() || (self.have_arrived(&open, clock) && has_read_this_value());
@@ -84,7 +87,8 @@ impl DeferredRemovals {
         self.0.entry(missing.to_vec()).or_default().insert(removal);
     }
 
-    /// Drops the removes whose dots have all arrived. Those that are waiting only for a renewal of expired content stay, because they were acknowledged.
+    /// Drops the removes whose dots have all arrived. Those that are waiting only for a renewal of expired
+    /// content stay, because they were acknowledged.
     pub(super) fn remove_arrived(&mut self, clock: &VersionVector, arrivals: &Arrivals<'_>) {
         self.0.retain(|dots, _| {
             let may_go = dots.iter().any(|&dot| arrivals.is_settled(dot, clock));

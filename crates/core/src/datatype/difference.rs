@@ -6,13 +6,16 @@ use super::form::Form;
 use super::{DataType, Removal};
 use crate::canonical::digest;
 
-/// A compact encoding of a [large](DataType::is_large) value, for a reader that has the *base*. It is not an operation: the reader reconstructs exactly the writer's value, or nothing, so only full states are ever merged.
+/// A compact encoding of a [large](DataType::is_large) value, for a reader that has the *base*. It is not an
+/// operation: the reader reconstructs exactly the writer's value, or nothing, so only full states are ever
+/// merged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Difference {
     pub base_digest: u128,
     pub result_digest: u128,
-    /// The result's clock and deferred removes, and those of its elements and fields that are new or differ from the base.
+    /// The result's clock and deferred removes, and those of its elements and fields that are new or differ
+    /// from the base.
     pub changed: DataType,
     /// The elements and fields of the base that the result lacks.
     pub removed: Vec<Removal>,
@@ -34,7 +37,8 @@ impl DataType {
         Some(Difference::new([digest(base), digest(self)], changed, removed))
     }
 
-    /// Estimates the size of the [delta](Self::difference_from) from `base`, or returns the full size if no delta is possible.
+    /// Estimates the size of the [delta](Self::difference_from) from `base`, or returns the full size if no
+    /// delta is possible.
     #[doc(hidden)]
     pub fn differing_bytes(&self, base: &Self) -> u64 {
         match (&self.state, &base.state) {

@@ -4,10 +4,12 @@ use alloc::vec::Vec;
 use super::{Flag, Map, Set};
 use crate::version::{Dot, VersionVector};
 
-/// A part of a value that exists as long as at least one of its dots does, as defined by Almeida, Shoker and Baquero (section 7). Merging two copies takes the clocks of their values: a dot that is in a copy's clock but not in the copy was removed there.
+/// A part of a value that exists as long as at least one of its dots does, as defined by Almeida, Shoker and
+/// Baquero (section 7). Merging two copies takes the clocks of their values: a dot that is in a copy's clock
+/// but not in the copy was removed there.
 pub(super) trait DotStore {
-    /// Merges two copies. `clock` belongs to the value that contains this copy, and `other_clock` to the value that
-    /// contains `other`.
+    /// Merges two copies. `clock` belongs to the value that contains this copy, and `other_clock` to the
+    /// value that contains `other`.
     #[must_use]
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self;
 

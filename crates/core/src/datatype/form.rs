@@ -1,4 +1,5 @@
-//! The in-memory representation of a value's state. It depends only on the state, so equal states have equal representations.
+//! The in-memory representation of a value's state. It depends only on the state, so equal states have equal
+//! representations.
 
 use alloc::borrow::Cow;
 use core::fmt;
@@ -9,7 +10,8 @@ use super::size::of_state;
 use super::{Kind, State};
 use crate::version::VersionVector;
 
-/// A set or a map is [large](super::DataType::is_large) if its [size](super::DataType::size_bytes) exceeds this many bytes.
+/// A set or a map is [large](super::DataType::is_large) if its [size](super::DataType::size_bytes) exceeds
+/// this many bytes.
 pub const SMALL_BYTES_MAX: u64 = 16 << 10;
 
 #[derive(Clone)]

@@ -1,6 +1,8 @@
-//! HyperLogLog (Flajolet, Fusy, Gandouet, Meunier, 2007), which estimates the number of distinct elements added.
+//! HyperLogLog (Flajolet, Fusy, Gandouet, Meunier, 2007), which estimates the number of distinct elements
+//! added.
 //!
-//! This module has only the registers and the exact operations. The estimate needs floating point, so it is computed outside the core when responding to the client.
+//! This module has only the registers and the exact operations. The estimate needs floating point, so it is
+//! computed outside the core when responding to the client.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -15,8 +17,8 @@ pub const PRECISION_MAX: u8 = 16;
 /// The same default as in Riak: 16,384 registers, for an error of 0.8 %.
 pub const PRECISION_DEFAULT: u8 = 14;
 
-/// The registers of a HyperLogLog. The hash of an element selects one of the 2^precision registers. A register contains
-/// the longest run of leading zeros in the remaining bits of any hash, plus one.
+/// The registers of a HyperLogLog. The hash of an element selects one of the 2^precision registers. A
+/// register contains the longest run of leading zeros in the remaining bits of any hash, plus one.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Hll {
     precision: u8,
@@ -30,7 +32,8 @@ impl Hll {
         Self { precision, registers: vec![0; 1 << precision] }
     }
 
-    /// Creates a HyperLogLog from its registers. Returns `None` if their number or any of their values is invalid.
+    /// Creates a HyperLogLog from its registers. Returns `None` if their number or any of their values is
+    /// invalid.
     pub fn from_registers(registers: Vec<u8>) -> Option<Self> {
         let precision = u8::try_from(registers.len().checked_ilog2()?).ok()?;
         let fits = registers.len() == 1 << precision
@@ -48,8 +51,8 @@ impl Hll {
         &self.registers
     }
 
-    /// Adds an element. The first bits of its xxh3-64 hash select the register, and the remaining bits determine the
-    /// value. This must never change.
+    /// Adds an element. The first bits of its xxh3-64 hash select the register, and the remaining bits
+    /// determine the value. This must never change.
     pub(super) fn add(&mut self, element: &[u8]) {
         let hash = xxh3_64(element);
         let index = (hash >> (64 - self.precision)) as usize;
@@ -79,7 +82,8 @@ impl Hll {
         let spare = self.precision - precision;
         let mut reduced = Self::new(precision);
         for (index, &rank) in self.registers.iter().enumerate().filter(|(_, rank)| **rank > 0) {
-            // Several registers collapse into one. The bits that distinguished them become the first of the remaining bits.
+            // Several registers collapse into one. The bits that distinguished them become the first of the
+            // remaining bits.
             let rest = (index & ((1 << spare) - 1)) as u32;
             let leading = rest.leading_zeros() - (32 - u32::from(spare));
             let rank = if rest == 0 { spare + rank } else { leading as u8 + 1 };

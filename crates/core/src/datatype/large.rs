@@ -1,6 +1,8 @@
 //! Large sets and maps, stored so that the cost of an operation is proportional to what it changes.
 //!
-//! The state is a [tree](tree) of [parts](part). The CRDT logic is not duplicated here: an operation [selects](selection) the few parts that it touches, runs on them as on a small [`State`], and writes the result back. A merge selects only the parts that differ, because it leaves identical parts unchanged.
+//! The state is a [tree](tree) of [parts](part). The CRDT logic is not duplicated here: an operation
+//! [selects](selection) the few parts that it touches, runs on them as on a small [`State`], and writes the
+//! result back. A merge selects only the parts that differ, because it leaves identical parts unchanged.
 
 #[cfg(test)]
 mod laws;
@@ -88,7 +90,8 @@ impl LargeState {
         self.with_excerpt(places, &merge(&self.excerpt(places), &other.excerpt(places)))
     }
 
-    /// Returns the parts that are new or changed since `base`, and removals for those that are gone. Returns `None` if that would not be much smaller than the full state.
+    /// Returns the parts that are new or changed since `base`, and removals for those that are gone. Returns
+    /// `None` if that would not be much smaller than the full state.
     pub fn changes_since(&self, base: &Self) -> Option<(State, Vec<Removal>)> {
         let [new, mut old] = self.tree.differences(&base.tree);
         old.retain(|part| new.binary_search_by(|other| other.place.cmp(&part.place)).is_err());
@@ -110,7 +113,8 @@ impl LargeState {
         Arc::as_ptr(&self.origin).addr()
     }
 
-    /// The inverse of [`changes_since`](Self::changes_since). Returns `None` if the changes do not yield a valid state.
+    /// The inverse of [`changes_since`](Self::changes_since). Returns `None` if the changes do not yield a
+    /// valid state.
     pub fn with_changes(&self, changed: &State, removed: &[Removal]) -> Option<Self> {
         let places: Vec<Place> = removed.iter().map(place_of).collect();
         let puts = split(changed).into_iter().map(Edit::Put);
@@ -142,7 +146,8 @@ impl LargeState {
     }
 }
 
-/// Returns a part for each field among `places` that is missing from `tree` although the field's content is there.
+/// Returns a part for each field among `places` that is missing from `tree` although the field's content is
+/// there.
 fn missing_containers<'a>(tree: &Tree, places: impl IntoIterator<Item = &'a Place>) -> Vec<Arc<Part>> {
     let is_missing = |place: &&Place| {
         let next = tree.parts_from(place).next();

@@ -48,8 +48,12 @@ impl World {
         context: Context,
     ) -> Option<Dot> {
         self.minted += 1;
-        let mint =
-            Actor { node: NodeId(store as u64 + 1), store: StoreId(store as u64), boot: 1, sequence: self.minted };
+        let mint = Actor {
+            node: NodeId(store as u64 + 1),
+            store: StoreId(store as u64),
+            boot: 1,
+            sequence: self.minted,
+        };
         let update = Update::Coordinate {
             write: Arc::new(Write {
                 request,
@@ -259,7 +263,8 @@ cartwheel_laws::laws! {
         TestResult::from_bool(set.elements().cloned().collect::<BTreeSet<_>>() == expected)
     }
 
-    /// A remove is not deferred if the store has everything that its client had seen, whatever plain siblings exist.
+    /// A remove is not deferred if the store has everything that its client had seen, whatever plain siblings
+    /// exist.
     fn a_remove_with_the_context_of_the_same_store_is_not_deferred(kind: bool, steps: Vec<Step>) -> bool {
         let kind = if kind { Kind::Set } else { Kind::Map };
         let mut world = World { past_entries_max: 100, ..World::default() };
@@ -281,7 +286,8 @@ cartwheel_laws::laws! {
         (0..STORES).all(|store| world.value(store, kind).deferred().is_empty())
     }
 
-    /// Dots superseded by a plain value never arrive, so no remove may wait for them. Once all stores have exchanged their states and the key has been modified, no remove is deferred.
+    /// Dots superseded by a plain value never arrive, so no remove may wait for them. Once all stores have
+    /// exchanged their states and the key has been modified, no remove is deferred.
     fn no_remove_waits_for_replaced_dots(kind: bool, steps: Vec<Step>) -> bool {
         let kind = if kind { Kind::Set } else { Kind::Map };
         let mut world = World { past_entries_max: 100, ..World::default() };
@@ -334,7 +340,8 @@ let context = world.context(n / 2);
         TestResult::from_bool(set.elements().cloned().collect::<BTreeSet<_>>() == expected)
     }
 
-    /// Plain values remain siblings of a data type. An operation on the data type never supersedes one that its client had not seen.
+    /// Plain values remain siblings of a data type. An operation on the data type never supersedes one that
+    /// its client had not seen.
     fn plain_siblings_survive_changes(steps: Vec<Step>) -> bool {
         let mut world = World { past_entries_max: 100, ..World::default() };
         let mut plain = BTreeSet::new();

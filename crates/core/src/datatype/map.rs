@@ -10,7 +10,8 @@ use super::register::{Flag, Register};
 use super::set::Set;
 use crate::version::{Dot, VersionVector};
 
-/// An observed-remove map. Removing a field affects only the changes that the client had seen, so a concurrent change to the field survives.
+/// An observed-remove map. Removing a field affects only the changes that the client had seen, so a
+/// concurrent change to the field survives.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Map(pub BTreeMap<Field, Entry>);
 
@@ -33,7 +34,8 @@ pub enum FieldKind {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
-    /// The dots of the latest changes. They keep a field alive even if its value is empty, such as a set without elements.
+    /// The dots of the latest changes. They keep a field alive even if its value is empty, such as a set
+    /// without elements.
     pub presence: DotSet,
     pub value: FieldValue,
 }

@@ -7,18 +7,23 @@ use crate::version::{Dot, Siblings, Value, VersionVector};
 
 /// The result of merging all siblings of one kind of data type.
 ///
-/// All versions of that kind are merged. A sibling delete or plain value removes the elements that its client had seen, and concurrent changes survive it. Plain values and data types of another kind remain siblings, as in Riak.
+/// All versions of that kind are merged. A sibling delete or plain value removes the elements that its client
+/// had seen, and concurrent changes survive it. Plain values and data types of another kind remain siblings,
+/// as in Riak.
 ///
-/// The tombstone of an expired value removes nothing, because another home may have renewed that value in time.
+/// The tombstone of an expired value removes nothing, because another home may have renewed that value in
+/// time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MergedValue {
     /// `None` if there is no version of this kind, for example because the value was deleted.
     pub value: Option<Arc<DataType>>,
     /// The dots superseded by deletes and plain values.
     deleted: VersionVector,
-    /// The versions that the next change supersedes (the merged and the expired ones), with their causal histories.
+    /// The versions that the next change supersedes (the merged and the expired ones), with their causal
+    /// histories.
     replaced: VersionVector,
-    /// The dots of the versions that remain siblings of the next change. These include deletes, which must outlast a value that expires.
+    /// The dots of the versions that remain siblings of the next change. These include deletes, which must
+    /// outlast a value that expires.
     staying: Vec<Dot>,
 }
 
@@ -78,7 +83,8 @@ impl MergedValue {
         Ok(value)
     }
 
-    /// Returns the dot for the content written by the version `dot`. Adding it to the clock also covers all earlier dots of its actor, so none of those may belong to expired content.
+    /// Returns the dot for the content written by the version `dot`. Adding it to the clock also covers all
+    /// earlier dots of its actor, so none of those may belong to expired content.
     fn content_dot(&self, clock: &VersionVector, dot: Dot) -> Dot {
         let lane = dot.actor;
         let previous = self.replaced.counter(lane);
@@ -95,7 +101,8 @@ impl MergedValue {
         &self.staying
     }
 
-    /// Returns the causal history of a version that supersedes the merged and the expired versions, as far as that is possible without covering the others.
+    /// Returns the causal history of a version that supersedes the merged and the expired versions, as far as
+    /// that is possible without covering the others.
     pub(crate) fn past(&self) -> VersionVector {
         let before_staying = |dot: &Dot| {
             let staying = self.staying.iter().filter(|staying| staying.actor == dot.actor);

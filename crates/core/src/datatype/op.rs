@@ -20,7 +20,8 @@ pub enum Kind {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Mutation {
     pub op: Op,
-    /// The versions that the client has seen. Only their elements are removed. With `None`, elements are removed regardless of version.
+    /// The versions that the client has seen. Only their elements are removed. With `None`, elements are
+    /// removed regardless of version.
     pub context: Option<Context>,
 }
 
@@ -79,7 +80,8 @@ pub enum Refusal {
     TooDeep { max: usize },
     /// The operation would add a deferred remove beyond [`DEFERRED_MAX`](super::DEFERRED_MAX).
     TooManyDeferred { max: usize },
-    /// The operation would make the value grow to `bytes`, beyond [`Config::data_type_bytes_max`](crate::Config).
+    /// The operation would make the value grow to `bytes`, beyond
+    /// [`Config::data_type_bytes_max`](crate::Config).
     TooLarge { bytes: u64, max: u64 },
 }
 

@@ -7,12 +7,15 @@ use super::{FieldOp, Op};
 use crate::time::WallTime;
 use crate::version::{Dot, VersionVector};
 
-/// Counters from here up are timestamps. No actor gets this far by counting, and every clock is past it (13 days after 1970, in microseconds).
+/// Counters from here up are timestamps. No actor gets this far by counting, and every clock is past it (13
+/// days after 1970, in microseconds).
 const TIMED_COUNTER_MIN: u64 = 1 << 40;
 
-/// A value that is always assigned as a whole. Concurrent assignments are all kept until the next one supersedes them, and clients get the latest, as in Riak.
+/// A value that is always assigned as a whole. Concurrent assignments are all kept until the next one
+/// supersedes them, and clients get the latest, as in Riak.
 ///
-/// The counter of an assignment's dot is a hybrid logical clock: it is raised to the time of the request. That way, every release can store the time and pass it on.
+/// The counter of an assignment's dot is a hybrid logical clock: it is raised to the time of the request.
+/// That way, every release can store the time and pass it on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Register(pub BTreeMap<Dot, Bytes>);
 

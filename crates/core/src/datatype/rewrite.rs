@@ -1,4 +1,5 @@
-//! Rewriting all content of a value under one new dot, for an undelete. Under the old dots, a home that still has the tombstone would remove the content with its next change.
+//! Rewriting all content of a value under one new dot, for an undelete. Under the old dots, a home that still
+//! has the tombstone would remove the content with its next change.
 
 use super::form::Form;
 use super::{DataType, FieldValue, Map, Set, State};

@@ -7,14 +7,17 @@ use super::{Counter, DataType, Entry, Field, FieldValue, Map, Removal, RemovalTa
 
 /// An approximate upper bound on the encoding overhead of an element, a field or a count.
 const PART_BYTES: u64 = 24;
-/// The surcharge for a field other than a flag, which takes over a kilobyte of memory however small its value is. It keeps a value's memory use within a small multiple of its size.
+/// The surcharge for a field other than a flag, which takes over a kilobyte of memory however small its value
+/// is. It keeps a value's memory use within a small multiple of its size.
 const FIELD_BYTES: u64 = 400;
 const MEMORY_FACTOR: u64 = 3;
 /// An upper bound on the size of a clock's dot, both in memory and encoded.
 const DOT_BYTES: u64 = 64;
 
 impl DataType {
-    /// Returns the approximate size of the value in bytes, without its clock: the content, 24 bytes for each element, field and count, and another 400 for each field other than a flag. Merely rewriting a part does not increase it.
+    /// Returns the approximate size of the value in bytes, without its clock: the content, 24 bytes for each
+    /// element, field and count, and another 400 for each field other than a flag. Merely rewriting a part
+    /// does not increase it.
     pub fn size_bytes(&self) -> u64 {
         let state = match &self.state {
             Form::Small(state) => of_state(state),
@@ -23,7 +26,8 @@ impl DataType {
         state + self.deferred_bytes()
     }
 
-    /// Estimates the value's memory use in bytes, as if it shared nothing with other values. The encoding of a [large](Self::is_large) value is never longer than this.
+    /// Estimates the value's memory use in bytes, as if it shared nothing with other values. The encoding of
+    /// a [large](Self::is_large) value is never longer than this.
     pub fn memory_bytes(&self) -> u64 {
         let state = match &self.state {
             Form::Small(state) => MEMORY_FACTOR * of_state(state),

@@ -193,7 +193,8 @@ fn an_operation_can_increment_a_counter_twice_and_its_retries_do_not_count() {
     here.apply(&mutation, dot(2, 2), RequestId(1)).unwrap();
     here.apply(&mutation, dot(3, 1), RequestId(1)).unwrap();
     assert_eq!(values(&here), (3, 28));
-    // The client retries at a coordinator that has not seen the request. On its next change, the higher actor subtracts its own count of it.
+    // The client retries at a coordinator that has not seen the request. On its next change, the higher actor
+    // subtracts its own count of it.
     let mut there = DataType::new(Kind::Map);
     there.apply(&mutation, dot(1, 1), RequestId(1)).unwrap();
     let mut both = here.merge(&there);

@@ -39,7 +39,8 @@ impl History {
         }
     }
 
-    /// In each step, a replica merges another one and then writes. Finally all replicas converge, and their export is returned.
+    /// In each step, a replica merges another one and then writes. Finally all replicas converge, and their
+    /// export is returned.
     fn play(&mut self, steps: Steps) -> Siblings {
         for (writer, other) in steps.into_iter().take(8).chain([(0, 0)]) {
             let writer = usize::from(writer % 3);
@@ -47,7 +48,8 @@ impl History {
             let seen = self.replicas[writer].merge(&self.replicas[other], self.policy);
             self.replicas[writer] = self.write(&seen, writer as u64);
         }
-        let all = self.replicas.iter().fold(Siblings::default(), |all, replica| all.merge(replica, self.policy));
+        let all =
+            self.replicas.iter().fold(Siblings::default(), |all, replica| all.merge(replica, self.policy));
         self.replicas.fill(all.clone());
         all.visible(self.policy)
     }
@@ -134,8 +136,11 @@ impl History {
             Some(State::Map(map)) => content_of(&FieldValue::Map(map)),
             _ => {
                 let shown = state.visible(self.policy);
-                let values =
-                    shown.versions().iter().map(|version| &version.value).filter(|value| **value != Value::Tombstone);
+                let values = shown
+                    .versions()
+                    .iter()
+                    .map(|version| &version.value)
+                    .filter(|value| **value != Value::Tombstone);
                 format!("{:?}", Vec::from_iter(values))
             }
         }
@@ -145,11 +150,15 @@ impl History {
 fn content_of(value: &FieldValue) -> String {
     match value {
         // Not `value()`, whose deduplication of recent requests would hide a doubled count.
-        FieldValue::Counter(counter) => format!("{}", counter.0.values().map(|count| count.increments).sum::<u128>()),
+        FieldValue::Counter(counter) => {
+            format!("{}", counter.0.values().map(|count| count.increments).sum::<u128>())
+        }
         FieldValue::Register(register) => format!("{:?}", register.value()),
         FieldValue::Flag(flag) => format!("{}", flag.is_on()),
         FieldValue::Set(set) => format!("{:?}", Vec::from_iter(set.elements())),
-        FieldValue::Map(map) => format!("{:?}", Vec::from_iter(map.0.values().map(|entry| content_of(&entry.value)))),
+        FieldValue::Map(map) => {
+            format!("{:?}", Vec::from_iter(map.0.values().map(|entry| content_of(&entry.value))))
+        }
     }
 }
 

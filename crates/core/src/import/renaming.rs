@@ -1,6 +1,9 @@
 //! Renaming of the actors in an exported key's history, so that no earlier tombstone covers them.
 //!
-//! A renaming adds a constant to the upper half of each actor's boot count, which no store reaches by counting. The actors thus keep their order, and a key's context shows how it was renamed. Any later import of the same history is renamed in the same way and then merges as usual, so no sibling is duplicated and no counter counts twice.
+//! A renaming adds a constant to the upper half of each actor's boot count, which no store reaches by
+//! counting. The actors thus keep their order, and a key's context shows how it was renamed. Any later import
+//! of the same history is renamed in the same way and then merges as usual, so no sibling is duplicated and
+//! no counter counts twice.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -26,7 +29,8 @@ impl Renaming {
         exported.iter().filter_map(|(actor, own)| Some(held.get(actor)?.saturating_sub(*own))).max().map(Self)
     }
 
-    /// Returns a renaming that has not been used yet. A tombstone reaped under `fence` covers only the renamings of lower fences, but an export can carry those of another cluster.
+    /// Returns a renaming that has not been used yet. A tombstone reaped under `fence` covers only the
+    /// renamings of lower fences, but an export can carry those of another cluster.
     pub fn unused(exported: &Context, fence: u64) -> Self {
         let mut renaming = Self(fence);
         while exported.0.actor_entries().iter().any(|dot| exported.0.counter(renaming.actor(dot.actor)) > 0) {
@@ -35,7 +39,8 @@ impl Renaming {
         renaming
     }
 
-    /// Renames `state`. Each renamed version supersedes its original, which a home may have from another import.
+    /// Renames `state`. Each renamed version supersedes its original, which a home may have from another
+    /// import.
     pub fn apply(self, state: &Siblings) -> Siblings {
         let renamed = state.versions().iter().map(|version| {
             let mut past = self.with_renamed(&version.past);
@@ -85,12 +90,17 @@ impl Renaming {
     }
 
     fn set(self, Set(elements): &Set) -> Set {
-        Set(elements.iter().map(|(element, dots)| (element.clone(), self.dots::<DotSet>(dots.dots()))).collect())
+        Set(elements
+            .iter()
+            .map(|(element, dots)| (element.clone(), self.dots::<DotSet>(dots.dots())))
+            .collect())
     }
 
     fn map(self, Map(fields): &Map) -> Map {
-        let rename =
-            |entry: &Entry| Entry { presence: self.dots(entry.presence.dots()), value: self.field(&entry.value) };
+        let rename = |entry: &Entry| Entry {
+            presence: self.dots(entry.presence.dots()),
+            value: self.field(&entry.value),
+        };
         Map(fields.iter().map(|(field, entry)| (field.clone(), rename(entry))).collect())
     }
 

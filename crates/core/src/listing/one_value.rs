@@ -5,7 +5,8 @@ use crate::bucket::{Bucket, EffectiveProps};
 use crate::membership::Cluster;
 use crate::version::Policy;
 
-/// The buckets of a type in which a get returns only the latest version of a key. A listing must agree with gets, so it ignores the other versions in these buckets.
+/// The buckets of a type in which a get returns only the latest version of a key. A listing must agree with
+/// gets, so it ignores the other versions in these buckets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct OneValueBuckets {
     /// Whether the set is all buckets except `names`, rather than `names` itself.
@@ -28,8 +29,9 @@ impl OneValueBuckets {
             Query::Buckets { bucket_type } => {
                 let are_all_others =
                     cluster.effective_props_of_type(bucket_type, defaults).policy != Policy::KeepSiblings;
-                let differs =
-                    |bucket: &&Bucket| bucket.bucket_type == bucket_type[..] && is_one(bucket) != are_all_others;
+                let differs = |bucket: &&Bucket| {
+                    bucket.bucket_type == bucket_type[..] && is_one(bucket) != are_all_others
+                };
                 let names = cluster.props.keys().filter(differs).map(|bucket| bucket.name.clone()).collect();
                 Self { are_all_others, names }
             }

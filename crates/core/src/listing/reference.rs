@@ -12,7 +12,8 @@ use crate::key::Key;
 use crate::order::compare_bytes;
 use crate::version::{Policy, Siblings, Value};
 
-/// A function that extracts a value's index entries as `(field, term)` pairs, or none if it cannot parse the value. It must be pure, and its result for a value must never change, or existing indexes become wrong.
+/// A function that extracts a value's index entries as `(field, term)` pairs, or none if it cannot parse the
+/// value. It must be pure, and its result for a value must never change, or existing indexes become wrong.
 pub type Indexer = fn(&Bytes) -> Vec<(Bytes, Bytes)>;
 
 impl Scan {
@@ -27,7 +28,11 @@ impl Scan {
         let mut all = Vec::new();
         for (key, siblings) in records.filter(|(key, _)| self.covers(key.token().partition(partitions))) {
             self.entries(key, siblings, indexer, |term, name| {
-                if self.after.as_ref().is_none_or(|after| order((&after.term, &after.key), (&term, name)).is_lt()) {
+                if self
+                    .after
+                    .as_ref()
+                    .is_none_or(|after| order((&after.term, &after.key), (&term, name)).is_lt())
+                {
                     all.push((term, name));
                 }
             });

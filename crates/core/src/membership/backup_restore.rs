@@ -1,8 +1,13 @@
 //! Adjusts the cluster state after a restore from backups. This module has no side effects.
 //!
-//! The nodes' backups were taken at different times, so one node's backup may contain later reports from a member than that member's own backup. Those are harmful: a member that does not know one of its own boots would be mistaken for a stale copy, and if it is recorded with a ring that it has not saved, ownership changes would not wait for it.
+//! The nodes' backups were taken at different times, so one node's backup may contain later reports from a
+//! member than that member's own backup. Those are harmful: a member that does not know one of its own boots
+//! would be mistaken for a stale copy, and if it is recorded with a ring that it has not saved, ownership
+//! changes would not wait for it.
 //!
-//! So a restored node forgets the reports of the other members, and they report again. It only remembers which stores they had, so that a member that starts on an empty disk learns that it has lost one. It also forgets which fence all members had saved, or all earlier backups would count as stale.
+//! So a restored node forgets the reports of the other members, and they report again. It only remembers
+//! which stores they had, so that a member that starts on an empty disk learns that it has lost one. It also
+//! forgets which fence all members had saved, or all earlier backups would count as stale.
 //!
 //! Operators' decisions are kept. All nodes adopt the latest ones, whichever backup contains them.
 
@@ -17,7 +22,8 @@ use crate::id::NodeId;
 impl Cluster {
     /// Returns the state with which `node` starts when it is restored from a backup of this state.
     ///
-    /// A restored node does not remember the boots of other members, so only a node that was not restored can detect that one of them is a stale copy.
+    /// A restored node does not remember the boots of other members, so only a node that was not restored can
+    /// detect that one of them is a stale copy.
     #[must_use]
     pub fn restored(&self, node: NodeId) -> Self {
         let forget = |(id, member): (&NodeId, &Member)| {
@@ -41,7 +47,8 @@ impl Cluster {
         }
     }
 
-    /// Turns this state into that of a different cluster, called `name`, with a new ID and without the old addresses. Nodes that do this independently get the same ID.
+    /// Turns this state into that of a different cluster, called `name`, with a new ID and without the old
+    /// addresses. Nodes that do this independently get the same ID.
     pub fn rename(&mut self, name: &str) {
         self.change_id(name);
         let members: Vec<NodeId> = self.members.keys().copied().collect();
@@ -74,8 +81,8 @@ mod tests {
 
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-    /// Returns the state of three members that have run for a while. `boot` is the number of the current boot of each
-    /// store.
+    /// Returns the state of three members that have run for a while. `boot` is the number of the current boot
+    /// of each store.
     fn running_cluster(boot: u64) -> Cluster {
         let mut cluster = Cluster::founded(&NODES, Ring::new(&NODES, 8, 3).unwrap(), 3, &BTreeMap::new());
         let seen = cluster.ring.version();
@@ -111,8 +118,8 @@ mod tests {
         assert_eq!(after.id(), before.id());
     }
 
-    /// Node n1 is restored from a later backup than n2. The merged state must not contain a boot of n2 that n2 does not
-    /// know.
+    /// Node n1 is restored from a later backup than n2. The merged state must not contain a boot of n2 that
+    /// n2 does not know.
     #[test]
     fn restored_nodes_do_not_mistake_each_other_for_stale_copies() {
         let mut n1 = running_cluster(7).restored(NodeId(1));

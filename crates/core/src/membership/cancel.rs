@@ -1,6 +1,7 @@
 //! Cancels a ring change while the new homes are still fetching their data. This module has no side effects.
 //!
-//! The status in a member's entry only moves forward, so a leave is cancelled by a separate flag, which says that the member *stays*. [`Cluster::status`] combines the two.
+//! The status in a member's entry only moves forward, so a leave is cancelled by a separate flag, which says
+//! that the member *stays*. [`Cluster::status`] combines the two.
 
 use alloc::vec::Vec;
 
@@ -18,7 +19,8 @@ impl Cluster {
         self.ring.members().iter().copied().filter(is_new).collect()
     }
 
-    /// Reverts to the old homes and the old N. Old homes that were leaving stay members. The joining nodes hand off their data and leave, except that those in `dead` are removed.
+    /// Reverts to the old homes and the old N. Old homes that were leaving stay members. The joining nodes
+    /// hand off their data and leave, except that those in `dead` are removed.
     pub fn cancel(&mut self, dead: &[NodeId]) -> Result<(), PlanError> {
         if self.ring.phase() != Some(Phase::Copying) {
             return Err(PlanError::NotCopying);
@@ -80,7 +82,8 @@ mod tests {
     use crate::membership::{Change, Contact, Share};
     use crate::ring::{Partition, Ring};
 
-    /// Returns a cluster of `n` members with N = `n`, which has committed `joins` joins and raised N by as much.
+    /// Returns a cluster of `n` members with N = `n`, which has committed `joins` joins and raised N by as
+    /// much.
     fn growing(n: u8, joins: u8) -> Cluster {
         let founders: Vec<NodeId> = (1..=n.into()).map(NodeId).collect();
         let mut cluster =

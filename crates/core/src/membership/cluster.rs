@@ -1,6 +1,10 @@
-//! The state that all nodes come to agree on: the members, the ring, and the changes that operators have staged.
+//! The state that all nodes come to agree on: the members, the ring, and the changes that operators have
+//! staged.
 //!
-//! [`Cluster`] is a semilattice: [`Cluster::merge`] joins two copies, and the order of merges does not matter. So nodes that have received the same information have the same state. Nothing here reads a clock. The [steps](crate::ring::Phase) of an ownership change are a function of the state, so any node can take them, and all take the same ones.
+//! [`Cluster`] is a semilattice: [`Cluster::merge`] joins two copies, and the order of merges does not
+//! matter. So nodes that have received the same information have the same state. Nothing here reads a clock.
+//! The [steps](crate::ring::Phase) of an ownership change are a function of the state, so any node can take
+//! them, and all take the same ones.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -26,11 +30,15 @@ pub struct Cluster {
     pub staged: Register<BTreeMap<NodeId, Change>>,
     /// A counter that keeps delayed writes from bringing deleted data back.
     ///
-    /// It is raised before tombstones are reaped, and each replica write carries the fence of its sender. Once all nodes have agreed to reap a key under the new fence, they reject every write of that key that was sent under a lower one, however late it arrives.
+    /// It is raised before tombstones are reaped, and each replica write carries the fence of its sender.
+    /// Once all nodes have agreed to reap a key under the new fence, they reject every write of that key that
+    /// was sent under a lower one, however late it arrives.
     pub fence: u64,
-    /// The N with which the cluster was bootstrapped. It must be the same on all members. [`Self::homes_per_key`] returns the current one.
+    /// The N with which the cluster was bootstrapped. It must be the same on all members.
+    /// [`Self::homes_per_key`] returns the current one.
     pub n: u8,
-    /// The fingerprint of the cluster's first ring. Clusters that were bootstrapped separately cannot be merged. `None` on a joining node that has not heard from the cluster yet.
+    /// The fingerprint of the cluster's first ring. Clusters that were bootstrapped separately cannot be
+    /// merged. `None` on a joining node that has not heard from the cluster yet.
     pub founding: Option<u64>,
     pub props: BTreeMap<Bucket, Register<Props>>,
     pub types: BTreeMap<Vec<u8>, BucketType>,
@@ -38,7 +46,8 @@ pub struct Cluster {
     pub metadata: Metadata,
 }
 
-/// Nodes compare digests to find out whether they have the same state, but earlier releases lack some fields. So those are hashed only if they are not empty.
+/// Nodes compare digests to find out whether they have the same state, but earlier releases lack some fields.
+/// So those are hashed only if they are not empty.
 impl Hash for Cluster {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Self { members, ring, staged, fence, n, founding, props, types, metadata } = self;
@@ -79,9 +88,11 @@ impl Cluster {
         Self { founding: None, ..Self::founded(&[], ring.with_lowest_epoch(), n, &BTreeMap::new()) }
     }
 
-    /// Returns whether this is the state that a founding member assumes before the cluster is bootstrapped: at most half of the members have announced themselves.
+    /// Returns whether this is the state that a founding member assumes before the cluster is bootstrapped:
+    /// at most half of the members have announced themselves.
     ///
-    /// Releases up to 3bf0cfc save such a state. If one of them cannot read the ring of its cluster, it keeps waiting with this state, although the cluster has a different one.
+    /// Releases up to 3bf0cfc save such a state. If one of them cannot read the ring of its cluster, it keeps
+    /// waiting with this state, although the cluster has a different one.
     pub(crate) fn is_only_assumed(&self) -> bool {
         // After a restore, the boots of the other members are unknown, but not their names.
         let has_announced_itself =
@@ -148,7 +159,8 @@ impl Cluster {
         self.members.get(&node).is_some_and(|member| member.lost.value)
     }
 
-    /// Returns whether `home` is gone, but is still a home after the current ring change. Some partitions then have fewer live homes until the next change replaces it.
+    /// Returns whether `home` is gone, but is still a home after the current ring change. Some partitions
+    /// then have fewer live homes until the next change replaces it.
     pub fn awaits_replacement(&self, home: NodeId) -> bool {
         let homes = || self.ring.next_homes().unwrap_or(self.ring.homes());
         self.is_gone(home) && homes().contains(&home)
@@ -175,7 +187,8 @@ impl Cluster {
         self.active().filter(|node| !leaving.contains(node) || self.stays(*node))
     }
 
-    /// Returns whether every active member has saved this `version` of the ring or a later one, and has finished all requests that used earlier versions.
+    /// Returns whether every active member has saved this `version` of the ring or a later one, and has
+    /// finished all requests that used earlier versions.
     pub fn all_have_seen(&self, version: RingVersion) -> bool {
         let mut active = self.members.values().filter(|member| member.status.is_active());
         active.all(|member| member.progress.seen >= version)
@@ -186,7 +199,8 @@ impl Cluster {
         self.members.get(&node).is_some_and(|member| member.progress.seen == version)
     }
 
-    /// Returns the partitions that `node` still has to fetch, each with the nodes that it can fetch them from.
+    /// Returns the partitions that `node` still has to fetch, each with the nodes that it can fetch them
+    /// from.
     pub fn missing_partitions(&self, node: NodeId) -> Vec<(Partition, Vec<NodeId>)> {
         if self.ring.phase() != Some(Phase::Copying) {
             return Vec::new();
@@ -206,7 +220,8 @@ impl Cluster {
 
     /// Returns the numbers of homes that a key may have, or may have had when it was written.
     ///
-    /// If no bucket or bucket type has ever had properties, that is only the cluster's N. Otherwise it is every number up to N, because the earlier properties are not recorded.
+    /// If no bucket or bucket type has ever had properties, that is only the cluster's N. Otherwise it is
+    /// every number up to N, because the earlier properties are not recorded.
     pub fn replica_counts(&self) -> RangeInclusive<u8> {
         self.counts_up_to(self.homes_per_key())
     }
@@ -243,7 +258,8 @@ impl Cluster {
 
     /// Takes every step of an ownership change that this state allows. All nodes take the same ones.
     pub(super) fn take_steps(&mut self) {
-        // After a step, the next one usually has to wait, because no node has saved the new ring yet. Steps that move no partition are an exception. The limit of 8 exceeds the steps of two commits.
+        // After a step, the next one usually has to wait, because no node has saved the new ring yet. Steps
+        // that move no partition are an exception. The limit of 8 exceeds the steps of two commits.
         for _ in 0..8 {
             let Some(next) = self.next_ring() else { break };
             self.ring = next;
@@ -254,9 +270,9 @@ impl Cluster {
     fn next_ring(&self) -> Option<Ring> {
         let all_have_seen = || self.all_have_seen(self.ring.version());
         match self.ring.phase() {
-            // Finish the current change before starting another one, even if it moves partitions to nodes that have
-            // left or were removed. Other nodes may already have taken its next step, and would read from homes that no
-            // longer receive writes.
+            // Finish the current change before starting another one, even if it moves partitions to nodes
+            // that have left or were removed. Other nodes may already have taken its next step, and would
+            // read from homes that no longer receive writes.
             None if self.has_pending_change() => {
                 let homes = self.ring.homes_of_all(self.homes_per_key());
                 let claimed = self.claim_homes(&homes, None);
@@ -270,9 +286,11 @@ impl Cluster {
 
     /// Returns whether the ring has yet to catch up with the members that can own partitions.
     ///
-    /// That has two causes. A commit during an ownership change assigns no homes. And of two concurrent commits, one loses its ring, and with it perhaps a higher N.
+    /// That has two causes. A commit during an ownership change assigns no homes. And of two concurrent
+    /// commits, one loses its ring, and with it perhaps a higher N.
     ///
-    /// Members that are gone are always replaced. Leaving members stay homes as long as too few others remain.
+    /// Members that are gone are always replaced. Leaving members stay homes as long as too few others
+    /// remain.
     fn has_pending_change(&self) -> bool {
         let n = self.wanted_n();
         if self.claimants().eq(self.ring.members().iter().copied()) {
@@ -288,7 +306,10 @@ impl Cluster {
 
     /// Returns whether every node has fetched what it needs before gets can depend on it.
     ///
-    /// Releases up to 3bf0cfc neither fetch nor wait if a home only moves up in the order of homes. A member on such a release may therefore take this step early for all others, because a step always produces the same next ring, and [`merge`](Self::merge) adopts the later of two. So a newer node's "not found" does not count until it has fetched everything.
+    /// Releases up to 3bf0cfc neither fetch nor wait if a home only moves up in the order of homes. A member
+    /// on such a release may therefore take this step early for all others, because a step always produces
+    /// the same next ring, and [`merge`](Self::merge) adopts the later of two. So a newer node's "not found"
+    /// does not count until it has fetched everything.
     fn all_have_received(&self) -> bool {
         let counts = self.replica_counts();
         // Nodes fetch their partitions in order, so a missing one is found sooner from the end.
@@ -299,7 +320,8 @@ impl Cluster {
         })
     }
 
-    /// Returns a member that cannot read rings that list all homes of each partition. Until it is upgraded, only its own release can change the ring, so that it stays readable.
+    /// Returns a member that cannot read rings that list all homes of each partition. Until it is upgraded,
+    /// only its own release can change the ring, so that it stays readable.
     ///
     /// Once such a ring exists, no member runs an old release, and none can join.
     pub(super) fn member_with_old_release(&self) -> Option<NodeId> {
@@ -309,7 +331,8 @@ impl Cluster {
         self.active().find(|node| !self.members[node].contact.value.capabilities().reads_homes)
     }
 
-    /// Returns the homes of all partitions according to the members' current shares, changing little in `before`. Both lists have the format of [`Ring::homes`].
+    /// Returns the homes of all partitions according to the members' current shares, changing little in
+    /// `before`. Both lists have the format of [`Ring::homes`].
     pub(super) fn claim_homes(&self, before: &[NodeId], flaw: Option<Flaw>) -> Vec<NodeId> {
         let claimants: Vec<Claimant> =
             self.claimants().map(|node| self.members[&node].share.value.claimant(node)).collect();
@@ -328,7 +351,8 @@ impl Cluster {
 
 /// Returns the nodes that become homes of keys in `partition`, for any number of homes in `counts`.
 ///
-/// Each number has to be checked separately. For example, a node that moves up from second home to first can lack the keys of buckets with `n_val = 1`, although it was already a home of the partition.
+/// Each number has to be checked separately. For example, a node that moves up from second home to first can
+/// lack the keys of buckets with `n_val = 1`, although it was already a home of the partition.
 fn new_homes(ring: &Ring, partition: Partition, counts: &RangeInclusive<u8>) -> Vec<NodeId> {
     let mut nodes: Vec<NodeId> = counts.clone().flat_map(|n| ring.gaining_homes(partition, n)).collect();
     nodes.sort_unstable();

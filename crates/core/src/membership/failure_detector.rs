@@ -1,6 +1,8 @@
 //! Connects the cluster's failure detector ([`Swim`](super::swim)) to the node.
 //!
-//! SWIM complements what this node observes itself ([`Liveness`](super::Liveness)). If other members have found that a peer is down, this node need not wait for its own requests to time out. A message directly from the peer overrides both.
+//! SWIM complements what this node observes itself ([`Liveness`](super::Liveness)). If other members have
+//! found that a peer is down, this node need not wait for its own requests to time out. A message directly
+//! from the peer overrides both.
 
 use alloc::vec::Vec;
 

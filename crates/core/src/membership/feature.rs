@@ -10,9 +10,11 @@ pub enum Feature {
     NumberedAttempts,
     /// The driver reads contexts that are packed by store.
     PackedContexts,
-    /// Tombstones can be retained, and a stale disk is merged if it is more recent than all tombstones that were reaped.
+    /// Tombstones can be retained, and a stale disk is merged if it is more recent than all tombstones that
+    /// were reaped.
     RetainedTombstones,
-    /// Members grant leases, data types have attempt entries, and a counter can temporarily remember more request IDs.
+    /// Members grant leases, data types have attempt entries, and a counter can temporarily remember more
+    /// request IDs.
     Leases,
     /// A member whose leave was cancelled stays.
     CancelledLeaves,

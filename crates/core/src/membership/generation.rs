@@ -1,6 +1,8 @@
 //! Resolves a node's name to a member. This module has no side effects.
 //!
-//! A member's ID is derived from its name, and an ID that has left or was removed never returns. So a node that finds its name gone, and has no data, takes the name of its next *generation*: `n4` becomes `n4~2`. To the protocol, that is a new node. Configurations, certificates and operators keep using `n4`.
+//! A member's ID is derived from its name, and an ID that has left or was removed never returns. So a node
+//! that finds its name gone, and has no data, takes the name of its next *generation*: `n4` becomes `n4~2`.
+//! To the protocol, that is a new node. Configurations, certificates and operators keep using `n4`.
 
 use alloc::format;
 use alloc::string::String;
@@ -16,9 +18,11 @@ pub fn base_name(name: &str) -> &str {
     name.rsplit_once('~').filter(is_generation).map_or(name, |(base, _)| base)
 }
 
-/// Returns the member that an operator means by `name`: its latest known generation, unless `name` has a number itself.
+/// Returns the member that an operator means by `name`: its latest known generation, unless `name` has a
+/// number itself.
 pub fn member_name(name: &str, is_known: impl Fn(&str) -> bool) -> String {
-    let latest = generations(name).take_while(|candidate| name == base_name(name) && is_known(candidate)).last();
+    let latest =
+        generations(name).take_while(|candidate| name == base_name(name) && is_known(candidate)).last();
     latest.unwrap_or_else(|| name.into())
 }
 
@@ -34,7 +38,9 @@ fn generations(base: &str) -> impl Iterator<Item = String> {
 impl Cluster {
     /// Returns the ID for [`member_name`].
     pub fn member_id(&self, name: &str) -> NodeId {
-        NodeId::from_name(&member_name(name, |candidate| self.members.contains_key(&NodeId::from_name(candidate))))
+        NodeId::from_name(&member_name(name, |candidate| {
+            self.members.contains_key(&NodeId::from_name(candidate))
+        }))
     }
 
     /// Returns the [`next_name`] in this cluster.
@@ -48,7 +54,8 @@ impl Cluster {
 #[non_exhaustive]
 pub enum Callee {
     Intended,
-    /// The caller has the name from its configuration, or the called node lost its generation number with its disk.
+    /// The caller has the name from its configuration, or the called node lost its generation number with its
+    /// disk.
     OtherGeneration,
 }
 
@@ -59,7 +66,8 @@ impl Callee {
         (base_name(called) == base_name(own)).then_some(callee)
     }
 
-    /// Returns whether the called node accepts `message`. Another generation only accepts those by which both sides learn who the members are. It must not store data or vote in place of the intended one.
+    /// Returns whether the called node accepts `message`. Another generation only accepts those by which both
+    /// sides learn who the members are. It must not store data or vote in place of the intended one.
     #[doc(hidden)]
     pub fn accepts(self, message: &Message) -> bool {
         self == Self::Intended

@@ -1,8 +1,11 @@
 //! Spreads the cluster state by gossip.
 //!
-//! In every interval, a node sends the digest of its state to one random peer. If the digests differ, the two exchange their full states. Soon after a change, a node also sends its new state to a few peers, which pass it on.
+//! In every interval, a node sends the digest of its state to one random peer. If the digests differ, the two
+//! exchange their full states. Soon after a change, a node also sends its new state to a few peers, which
+//! pass it on.
 //!
-//! Gossip also carries the questions and answers by which a node checks its disk after a [start](crate::startup).
+//! Gossip also carries the questions and answers by which a node checks its disk after a
+//! [start](crate::startup).
 
 mod peers;
 mod planted_bugs;
@@ -54,7 +57,8 @@ pub(crate) struct Gossip {
     revision: u64,
     /// Operators' calls that wait until the revision with their change is on disk.
     unanswered_calls: Vec<(CallId, Option<Plan>, u64)>,
-    /// Whether this node leaves as soon as its running requests have finished. It rejects new ones, or it might never be idle.
+    /// Whether this node leaves as soon as its running requests have finished. It rejects new ones, or it
+    /// might never be idle.
     is_closing: bool,
     /// The peers that have sent requests, and whose states this node has not seen yet.
     peers_to_greet: BTreeSet<NodeId>,
@@ -89,9 +93,11 @@ impl SavedState {
 pub(crate) struct WorkInProgress {
     /// The oldest version of the ring that a running request uses.
     pub oldest_ring: Option<RingVersion>,
-    /// Whether the node is forwarding or coordinating a put. Even one that has responded may still store a hint.
+    /// Whether the node is forwarding or coordinating a put. Even one that has responded may still store a
+    /// hint.
     pub has_puts: bool,
-    /// Whether the node has no data to hand off, no hints to deliver, and no storage work besides its routine scans.
+    /// Whether the node has no data to hand off, no hints to deliver, and no storage work besides its routine
+    /// scans.
     pub is_drained: bool,
 }
 
@@ -100,12 +106,15 @@ impl Gossip {
         self.marks.note(node, mark);
     }
 
-    /// Returns whether this node serves clients: it has finished starting, and is an active member that is not about to leave.
+    /// Returns whether this node serves clients: it has finished starting, and is an active member that is
+    /// not about to leave.
     pub fn serves(&self, env: &Env, startup: &Startup) -> bool {
         startup.is_serving() && !self.is_closing && env.cluster.is_active(env.config.node)
     }
 
-    /// Returns whether the state has been sent and saved, no ring change is in progress, and this node has reported that it uses the current ring. A leaving member that is no longer a home is not idle, because it has yet to report that it has left.
+    /// Returns whether the state has been sent and saved, no ring change is in progress, and this node has
+    /// reported that it uses the current ring. A leaving member that is no longer a home is not idle, because
+    /// it has yet to report that it has left.
     pub fn is_idle(&self, cluster: &Cluster, me: NodeId) -> bool {
         let seen = cluster.members.get(&me).map(|member| member.progress.seen);
         !self.has_news
@@ -127,7 +136,8 @@ impl Gossip {
                 cx.out.push(Output::Contact { node: *node, contact: member.contact.value.clone() });
             }
         }
-        // A disk with a cluster state may be a stale copy. Do not announce this boot until that has been ruled out.
+        // A disk with a cluster state may be a stale copy. Do not announce this boot until that has been
+        // ruled out.
         if cx.env.boot.cluster.is_none() {
             self.update_own_entry(cx);
         }
@@ -218,7 +228,8 @@ impl Gossip {
         }
     }
 
-    /// Returns whether this node would remember `fence` after a crash. Only then may it agree to reap under it.
+    /// Returns whether this node would remember `fence` after a crash. Only then may it agree to reap under
+    /// it.
     pub fn has_saved_fence(&self, fence: u64) -> bool {
         self.saved.fence >= fence
     }
@@ -232,7 +243,8 @@ impl Gossip {
         }
     }
 
-    /// Returns whether the fence of the last reaping is on disk. Until then the tombstones must stay, because after a power failure nothing else would keep a stale disk from bringing their keys back.
+    /// Returns whether the fence of the last reaping is on disk. Until then the tombstones must stay, because
+    /// after a power failure nothing else would keep a stale disk from bringing their keys back.
     pub fn has_saved_reaping(&self, env: &Env) -> bool {
         self.saved.reaping_fence >= env.cluster.reaping_fence()
     }
@@ -260,7 +272,8 @@ impl Gossip {
         self.save(cx);
     }
 
-    /// Reports to the other members that this node has durably stored `partition`, as its saved ring requires.
+    /// Reports to the other members that this node has durably stored `partition`, as its saved ring
+    /// requires.
     pub fn report_received(&mut self, cx: &mut Cx, partition: Partition) {
         let me = cx.me();
         cx.event(Event::PartitionReceived { partition });
@@ -271,7 +284,8 @@ impl Gossip {
 
     pub fn on_message(&mut self, cx: &mut Cx, from: NodeId, message: MembershipMessage) {
         if cx.env.cluster.is_gone(from) {
-            // The sender may not know that it has left, or may have been restarted. Send it the current state.
+            // The sender may not know that it has left, or may have been restarted. Send it the current
+            // state.
             if let MembershipMessage::Digest { digest, ready }
             | MembershipMessage::Greeting { digest, ready, .. } = message
                 && (digest != cx.env.cluster_digest || !ready)
@@ -288,7 +302,8 @@ impl Gossip {
             }
             MembershipMessage::Greeting { digest, ready, whole, mine, yours } => {
                 if !ready && cx.startup.is_serving() {
-                    // The peer is waiting to hear what others remember of its store. Send that even if the digests differ, because `on_digest` then sends only the cluster state.
+                    // The peer is waiting to hear what others remember of its store. Send that even if the
+                    // digests differ, because `on_digest` then sends only the cluster state.
                     self.send_digest(cx, from);
                 }
                 self.marks.note(from, mine);
@@ -318,12 +333,14 @@ impl Gossip {
         cx.startup.note_heard(from);
         let ready = data != PeerData::Undecided;
         if digest != cx.env.cluster_digest {
-            // A node that is starting on an empty disk has only assumptions about the cluster. A serving peer knows better, and sends its state as soon as it hears from this node.
+            // A node that is starting on an empty disk has only assumptions about the cluster. A serving peer
+            // knows better, and sends its state as soon as it hears from this node.
             let is_assumed = cx.startup.is_checking_new_disk(cx.env);
             if !(is_assumed && ready) {
                 self.send_state(cx, from);
             } else if !self.all_peers(cx).contains(&from) {
-                // The peer joined after the bootstrap, so this node does not know it, and has sent it nothing. All peers that this node knows may have left.
+                // The peer joined after the bootstrap, so this node does not know it, and has sent it
+                // nothing. All peers that this node knows may have left.
                 self.send_digest(cx, from);
             }
         } else {
@@ -369,12 +386,15 @@ impl Gossip {
             self.change(cx, Cluster::void_stamps);
         }
         if is_lost || is_recovering_stale_disk {
-            // This must come after the merge. The peers' state may contain this node's earlier contact, and its report of an earlier loss, with higher counts than this node had. Those must not replace the new ones.
+            // This must come after the merge. The peers' state may contain this node's earlier contact, and
+            // its report of an earlier loss, with higher counts than this node had. Those must not replace
+            // the new ones.
             self.update_own_entry(cx);
             cx.env.needs_recovery |= is_lost;
             self.set_lost(cx, true);
         }
-        // A serving node answers one that is still starting. Two starting nodes must not answer each other, because they would never stop.
+        // A serving node answers one that is still starting. Two starting nodes must not answer each other,
+        // because they would never stop.
         let is_news = (differs || is_lost) && *cx.env.cluster != *theirs && !keeps_own_on_tie;
         if (is_news && (is_lost || self.may_answer_state(cx, from))) || (!ready && cx.startup.is_serving()) {
             self.send_state(cx, from);
@@ -382,7 +402,8 @@ impl Gossip {
         self.serve_if_cleared(cx, Some(data));
     }
 
-    /// Allows one answer per peer and interval. While the state changes faster than a round trip, every answer is outdated on arrival and would be answered in turn, until the link is saturated.
+    /// Allows one answer per peer and interval. While the state changes faster than a round trip, every
+    /// answer is outdated on arrival and would be answered in turn, until the link is saturated.
     fn may_answer_state(&mut self, cx: &Cx, from: NodeId) -> bool {
         if cx.time().since(self.answered_since) >= cx.env.config.gossip_interval {
             self.answered_since = cx.time();
@@ -426,7 +447,8 @@ impl Gossip {
 
     /// Saves the state, unless it is already on disk.
     ///
-    /// On a new disk, the node saves nothing until it has heard from the cluster. Otherwise the next start would find a cluster state, and would not notice that the disk may have replaced a lost one.
+    /// On a new disk, the node saves nothing until it has heard from the cluster. Otherwise the next start
+    /// would find a cluster state, and would not notice that the disk may have replaced a lost one.
     pub fn save(&mut self, cx: &mut Cx) {
         if cx.startup.is_checking_new_disk(cx.env) {
             return;
@@ -459,7 +481,8 @@ impl Gossip {
         self.gossip_soon(cx);
     }
 
-    /// Reports a version of the ring once it is on disk and no request uses an older one. Reports that this node has left once it has nothing more to hand off.
+    /// Reports a version of the ring once it is on disk and no request uses an older one. Reports that this
+    /// node has left once it has nothing more to hand off.
     fn report_progress(&mut self, cx: &mut Cx, work: WorkInProgress) {
         let me = cx.me();
         let version = cx.env.cluster.ring.version();
@@ -500,8 +523,8 @@ impl Gossip {
         self.peers.update(&cx.startup.latest_cluster(cx.env).members, &cx.env.config)
     }
 
-    /// Sends the digest to at most [`PEERS_ASKED_MAX`] random peers. That is enough to reach one that knows the current
-    /// state.
+    /// Sends the digest to at most [`PEERS_ASKED_MAX`] random peers. That is enough to reach one that knows
+    /// the current state.
     fn send_digest_to_many(&mut self, cx: &mut Cx) {
         if self.all_peers(cx).len() <= PEERS_ASKED_MAX {
             return self.send_digest_to_all(cx);
@@ -514,7 +537,8 @@ impl Gossip {
         peers.into_iter().for_each(|node| self.send_digest(cx, node));
     }
 
-    /// Sends `node` the digest of the cluster state. Once this node knows how much its own store contains, it adds what it remembers of the store of `node`.
+    /// Sends `node` the digest of the cluster state. Once this node knows how much its own store contains, it
+    /// adds what it remembers of the store of `node`.
     fn send_digest(&self, cx: &mut Cx, node: NodeId) {
         let digest = cx.env.cluster_digest;
         let ready = cx.startup.is_serving();

@@ -32,7 +32,8 @@ impl Cluster {
         self.reaping_fence().max(self.watermark(Watermark::RestoredReaping)) >= fence.max(1)
     }
 
-    /// Returns the highest epoch of a ring that was restored from a backup, or 0 if that was only the first ring.
+    /// Returns the highest epoch of a ring that was restored from a backup, or 0 if that was only the first
+    /// ring.
     pub(crate) fn restored_epoch(&self) -> u64 {
         self.watermark(Watermark::RestoredEpoch)
     }
@@ -55,12 +56,15 @@ impl Cluster {
         self.watermark(Watermark::ValidStamps).max(1)
     }
 
-    /// Restarts the retention of all tombstones. Call this when a member keeps a stale disk, which then has old values under the current fence and may be copied again.
+    /// Restarts the retention of all tombstones. Call this when a member keeps a stale disk, which then has
+    /// old values under the current fence and may be copied again.
     pub(super) fn void_stamps(&mut self) {
         self.raise_watermark(Watermark::ValidStamps, self.fence.saturating_add(1));
     }
 
-    /// Records the buckets and bucket types whose first properties have a different `n_val` in `other`. Call this before the two states are merged: the properties that win do not show that keys were written under those that lose.
+    /// Records the buckets and bucket types whose first properties have a different `n_val` in `other`. Call
+    /// this before the two states are merged: the properties that win do not show that keys were written
+    /// under those that lose.
     pub(super) fn record_competing_homes(&mut self, other: &Self) {
         let competes = |one: &Register<Props>, other: Option<&Register<Props>>| {
             one.count == 1

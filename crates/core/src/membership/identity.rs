@@ -1,9 +1,16 @@
-//! The cluster's ID: a number that it gets when it is bootstrapped, and that distinguishes two clusters with the same name. This module has no side effects.
+//! The cluster's ID: a number that it gets when it is bootstrapped, and that distinguishes two clusters with
+//! the same name. This module has no side effects.
 //!
-//! - *Each founding member proposes* an ID when it first reports that it has saved a ring. It derives the proposal from the ID of its store, so it makes the same one again after a crash. Of several proposals one survives, as in every [`Register`].
-//! - *The ID is settled* once every active member has saved the current ring. By then, each founding member has made its proposal. Gossip sends full states, so a node that knows that all members have saved the ring also knows all proposals, and all nodes settle on the same ID. If there is no proposal, because the founding members ran an earlier release, the ID is derived from the first ring.
+//! - *Each founding member proposes* an ID when it first reports that it has saved a ring. It derives the
+//!   proposal from the ID of its store, so it makes the same one again after a crash. Of several proposals
+//!   one survives, as in every [`Register`].
+//! - *The ID is settled* once every active member has saved the current ring. By then, each founding member
+//!   has made its proposal. Gossip sends full states, so a node that knows that all members have saved the
+//!   ring also knows all proposals, and all nodes settle on the same ID. If there is no proposal, because the
+//!   founding members ran an earlier release, the ID is derived from the first ring.
 //!
-//! A settled ID has a higher count than any proposal, so founding members that restart on empty disks do not change it.
+//! A settled ID has a higher count than any proposal, so founding members that restart on empty disks do not
+//! change it.
 
 #[cfg(test)]
 mod laws;
@@ -24,7 +31,8 @@ impl Cluster {
         self.id_register().filter(|id| id.count >= SETTLED_COUNT).map(|id| id.value)
     }
 
-    /// Proposes an ID derived from `store`, unless `founder` has already reported that it has saved a ring. Call this just before it does so.
+    /// Proposes an ID derived from `store`, unless `founder` has already reported that it has saved a ring.
+    /// Call this just before it does so.
     pub(super) fn propose_id(&mut self, founder: NodeId, store: StoreId) {
         let seen = self.members.get(&founder).map(|own| own.progress.seen);
         if seen == Some(RingVersion::default()) && self.id().is_none() {
@@ -43,7 +51,8 @@ impl Cluster {
         }
     }
 
-    /// Gives this state the ID of a different cluster, called `name`. It is derived from the current ID, so nodes that do this independently get the same one.
+    /// Gives this state the ID of a different cluster, called `name`. It is derived from the current ID, so
+    /// nodes that do this independently get the same one.
     pub(super) fn change_id(&mut self, name: &str) {
         let count = self.id_register().map_or(PROPOSED_COUNT, |id| id.count);
         let ClusterId(before) = self.proposed_id();

@@ -1,4 +1,5 @@
-//! Property tests of the cluster state, on random histories of a few nodes. Operators commit on different nodes, gossip arrives in any order, and members save rings and fetch partitions.
+//! Property tests of the cluster state, on random histories of a few nodes. Operators commit on different
+//! nodes, gossip arrives in any order, and members save rings and fetch partitions.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -30,7 +31,8 @@ enum Step {
     Gossip { from: u8, to: u8 },
     /// A node saves the ring that it knows, and fetches the partitions that it has to fetch.
     CatchUp { at: u8 },
-    /// A node restarts on this release. This only has an effect in a cluster that an earlier release bootstrapped.
+    /// A node restarts on this release. This only has an effect in a cluster that an earlier release
+    /// bootstrapped.
     Upgrade { at: u8 },
 }
 
@@ -166,7 +168,8 @@ impl World {
     }
 }
 
-/// Returns whether the gets of `reader` find the puts of `writer` in `partition`, for any number of homes. That requires `reader` to ask all homes of one of the sets that `writer` writes to.
+/// Returns whether the gets of `reader` find the puts of `writer` in `partition`, for any number of homes.
+/// That requires `reader` to ask all homes of one of the sets that `writer` writes to.
 fn gets_find_puts(reader: &Cluster, writer: &Cluster, partition: Partition) -> bool {
     (1..=N).all(|n| {
         let read = reader.ring.partition_placement(partition, n).list;
@@ -194,7 +197,9 @@ cartwheel_laws::laws! {
         merged(&both, &world.0[0]) == both && merged(&both, &world.0[1]) == both && merged(&both, &both) == both
     }
 
-    /// Operators commit changes on any side of a partition. Gossip must then lead all nodes to the same ring, with no ownership change in progress. The homes must be exactly the members that are not leaving, unless the operators have left too few of those.
+    /// Operators commit changes on any side of a partition. Gossip must then lead all nodes to the same ring,
+    /// with no ownership change in progress. The homes must be exactly the members that are not leaving,
+    /// unless the operators have left too few of those.
     fn gossip_leads_all_nodes_to_one_ring(steps: Vec<Step>) -> bool {
         let mut world = World::run(&steps);
         let has_ended = world.gossip();
@@ -211,8 +216,8 @@ cartwheel_laws::laws! {
             && !is_any_left_out
     }
 
-    /// One operator commits changes at any time. Each active member must always read from homes that the other active
-    /// members write to.
+    /// One operator commits changes at any time. Each active member must always read from homes that the
+    /// other active members write to.
     fn gets_find_puts_whatever_ring_each_node_uses(steps: Vec<Step>) -> bool {
         let mut world = World::new();
         steps.iter().all(|step| {
@@ -223,8 +228,8 @@ cartwheel_laws::laws! {
             });
             let newest = &world.0[0];
             let is_active = |cluster: &Cluster, node| cluster.is_active(node);
-            // A node that does not know yet that it is a member serves no clients. A node that has left or was removed
-            // is ignored by the others.
+            // A node that does not know yet that it is a member serves no clients. A node that has left or
+            // was removed is ignored by the others.
             let active: Vec<&Cluster> = (0..NODES as u8)
                 .map(|at| (node_id(at), &world.0[usize::from(at)]))
                 .filter(|(node, own)| is_active(newest, *node) && is_active(own, *node))
@@ -238,7 +243,8 @@ cartwheel_laws::laws! {
         })
     }
 
-    /// Operators may commit changes during a rolling upgrade. No member may get a ring that it cannot read. Once all are upgraded, the partitions of former members must move to others.
+    /// Operators may commit changes during a rolling upgrade. No member may get a ring that it cannot read.
+    /// Once all are upgraded, the partitions of former members must move to others.
     fn a_ring_lists_all_homes_only_when_all_members_can_read_it(steps: Vec<Step>) -> bool {
         let mut world = World::of_earlier_release();
         let can_be_read = steps.iter().all(|step| {
@@ -258,7 +264,8 @@ cartwheel_laws::laws! {
             && (first.claimants().next().is_none() || first.ring.members().iter().all(is_kept))
     }
 
-    /// Whatever has happened before, a cancellation restores the old homes, and a join leads to the homes that its plan shows.
+    /// Whatever has happened before, a cancellation restores the old homes, and a join leads to the homes
+    /// that its plan shows.
     fn a_leave_can_be_cancelled_or_given_another_node(steps: Vec<Step>, leaver: u8, is_cancelled: bool) -> bool {
         let mut world = World::run(&steps);
         world.gossip();
@@ -319,7 +326,8 @@ fn a_home_that_moves_up_fetches_where_keys_may_have_fewer_homes() {
     assert_eq!((*partition, from.as_slice()), (Partition(0), &[NodeId(1), NodeId(2)][..]));
 }
 
-/// Once a member is gone, every node can plan the same change. If nodes on two releases choose different homes, all must still agree on one ring.
+/// Once a member is gone, every node can plan the same change. If nodes on two releases choose different
+/// homes, all must still agree on one ring.
 #[test]
 fn two_releases_that_choose_different_homes_agree_on_one_ring() {
     let mut world = World::new();
@@ -339,7 +347,8 @@ fn two_releases_that_choose_different_homes_agree_on_one_ring() {
     assert_eq!(first.ring.members(), [1, 2].map(NodeId));
 }
 
-/// Two operators commit at the same time. All nodes agree on one of the two rings, but both members have to leave.
+/// Two operators commit at the same time. All nodes agree on one of the two rings, but both members have to
+/// leave.
 #[test]
 fn two_members_that_leave_at_the_same_time_both_hand_over_their_partitions() {
     let mut world = World::new();

@@ -1,7 +1,8 @@
-//! The local failure detector, which suspects peers that do not answer requests (section 4.8.3 of the Dynamo paper).
+//! The local failure detector, which suspects peers that do not answer requests (section 4.8.3 of the Dynamo
+//! paper).
 //!
-//! Each node decides this for itself: if A gets no answers from B, A uses other nodes, even if C can still reach B. A
-//! wrong suspicion costs a hint, but never loses a write.
+//! Each node decides this for itself: if A gets no answers from B, A uses other nodes, even if C can still
+//! reach B. A wrong suspicion costs a hint, but never loses a write.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -55,7 +56,8 @@ impl Liveness {
         self.peers.get(node).is_some_and(|peer| peer.is_suspected)
     }
 
-    /// Returns whether `node` is suspected, and has since had time to answer a ping. A suspicion alone can be due to a few slow replies.
+    /// Returns whether `node` is suspected, and has since had time to answer a ping. A suspicion alone can be
+    /// due to a few slow replies.
     pub fn ignores_pings(&self, node: NodeId) -> bool {
         self.peers.get(node).is_some_and(|peer| peer.pings >= 2)
     }
@@ -103,9 +105,11 @@ impl Liveness {
         }
     }
 
-    /// Records that `node` has not answered a request during `wait`. Returns `true` if that makes it suspected.
+    /// Records that `node` has not answered a request during `wait`. Returns `true` if that makes it
+    /// suspected.
     ///
-    /// The request does not count if a message from the node has arrived in the meantime, and a silence shorter than `patience` is never suspicious.
+    /// The request does not count if a message from the node has arrived in the meantime, and a silence
+    /// shorter than `patience` is never suspicious.
     pub fn missed(
         &mut self,
         node: NodeId,

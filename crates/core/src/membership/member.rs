@@ -10,10 +10,12 @@ use crate::id::{NodeId, StoreId};
 use crate::order::compare_bytes;
 use crate::ring::{Claimant, Partition, RingVersion};
 
-/// One member's entry in the cluster state. Each field only moves forward, so copies can be merged in any order.
+/// One member's entry in the cluster state. Each field only moves forward, so copies can be merged in any
+/// order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Member {
-    /// Stays `Leaving` after a cancelled leave. [`Cluster::status`](super::Cluster::status) returns the effective status.
+    /// Stays `Leaving` after a cancelled leave. [`Cluster::status`](super::Cluster::status) returns the
+    /// effective status.
     pub status: MemberStatus,
     /// Written by the member itself.
     pub contact: Register<Contact>,
@@ -27,7 +29,8 @@ pub struct Member {
     pub lost: Register<bool>,
 }
 
-/// A member's status. It only moves forward, unless a leave is cancelled: a node that has left or was removed never returns under the same ID.
+/// A member's status. It only moves forward, unless a leave is cancelled: a node that has left or was removed
+/// never returns under the same ID.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MemberStatus {
     /// The node has announced itself, and waits for an operator to let it join.
@@ -67,11 +70,13 @@ impl fmt::Display for MemberStatus {
     }
 }
 
-/// The name and address of a member. The core does not interpret them, but appends its own fields to the address.
+/// The name and address of a member. The core does not interpret them, but appends its own fields to the
+/// address.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Contact {
     pub name: String,
-    /// The address at which the member listens for peers, in the driver's format. The core appends fields such as `,ring=homes`, so the driver must ignore unknown fields after a comma.
+    /// The address at which the member listens for peers, in the driver's format. The core appends fields
+    /// such as `,ring=homes`, so the driver must ignore unknown fields after a comma.
     pub address: String,
 }
 
@@ -92,7 +97,8 @@ impl PartialOrd for Contact {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Share {
     pub weight: u16,
-    /// Nodes in one zone fail together, so replicas are spread over zones. An empty name means no particular zone.
+    /// Nodes in one zone fail together, so replicas are spread over zones. An empty name means no particular
+    /// zone.
     pub zone: String,
 }
 
@@ -145,10 +151,12 @@ impl Progress {
     }
 }
 
-/// The latest boot of a store that any node has seen. A store is a stale copy if it starts with a lower boot count, or with a count that another boot has already used.
+/// The latest boot of a store that any node has seen. A store is a stale copy if it starts with a lower boot
+/// count, or with a count that another boot has already used.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LastBoot {
-    /// Each store counts its boots from 1. After a restore from backups, 0 means that only the store is known.
+    /// Each store counts its boots from 1. After a restore from backups, 0 means that only the store is
+    /// known.
     pub number: u64,
     /// The boot IDs of all boots with this number. There is only one, unless the store was copied.
     pub lives: BTreeSet<u64>,
@@ -164,7 +172,8 @@ impl LastBoot {
         self.number == own.number && own.lives.is_subset(&self.lives)
     }
 
-    /// Returns whether there was a boot after `own`, or another with the same number that `own` does not include.
+    /// Returns whether there was a boot after `own`, or another with the same number that `own` does not
+    /// include.
     pub fn outdates(&self, own: &Self) -> bool {
         self.number > own.number || (self.number == own.number && !self.lives.is_subset(&own.lives))
     }

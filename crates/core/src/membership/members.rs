@@ -19,7 +19,8 @@ use crate::id::NodeId;
 
 /// All nodes that are or have been members, and those that want to join, in ID order.
 ///
-/// Cloning is cheap. A merge compares two entries only if their digests differ, and hashing reads no entries at all.
+/// Cloning is cheap. A merge compares two entries only if their digests differ, and hashing reads no entries
+/// at all.
 #[derive(Clone, Default)]
 pub struct Members {
     roster: Arc<Roster>,
@@ -160,8 +161,8 @@ impl Members {
         }
     }
 
-    /// Returns the members whose entries differ from those in `before`, each with its old entry, if any, and its new
-    /// one. `before` must be an earlier state of this table.
+    /// Returns the members whose entries differ from those in `before`, each with its old entry, if any, and
+    /// its new one. `before` must be an earlier state of this table.
     pub(super) fn changed_since<'a>(
         &'a self,
         before: &'a Self,

@@ -1,6 +1,9 @@
-//! The entries that drivers store in the cluster state. Each has a name, and is a [`Register`] of bytes that the core does not interpret. This module has no side effects.
+//! The entries that drivers store in the cluster state. Each has a name, and is a [`Register`] of bytes that
+//! the core does not interpret. This module has no side effects.
 //!
-//! The node stores each user and grant in its own entry. So operators can change different users on two sides of a network partition, and both changes survive. If both sides change the same entry, all nodes keep the same one of the two values.
+//! The node stores each user and grant in its own entry. So operators can change different users on two sides
+//! of a network partition, and both changes survive. If both sides change the same entry, all nodes keep the
+//! same one of the two values.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -13,10 +16,13 @@ use crate::id::NodeId;
 
 /// The maximum number of entries in a cluster.
 ///
-/// Removed entries count, because the cluster has to remember a removal, or a stale copy of the entry would undo it. Each side of a network partition applies the limit separately, and afterwards the cluster keeps the entries of both, even if they exceed it.
+/// Removed entries count, because the cluster has to remember a removal, or a stale copy of the entry would
+/// undo it. Each side of a network partition applies the limit separately, and afterwards the cluster keeps
+/// the entries of both, even if they exceed it.
 pub const METADATA_ENTRIES_MAX: usize = 4_096;
 pub const METADATA_NAME_BYTES_MAX: usize = 1_024;
-/// The maximum total size of all names and values, in bytes. Every node keeps them in memory and gossips them.
+/// The maximum total size of all names and values, in bytes. Every node keeps them in memory and gossips
+/// them.
 pub const METADATA_BYTES_MAX: usize = 256 << 10;
 
 /// A value may be a secret, so `Debug` prints only its length.
@@ -57,7 +63,8 @@ impl Cluster {
             if name.len() > METADATA_NAME_BYTES_MAX {
                 return Err(MetadataError::Name { bytes: name.len(), limit: METADATA_NAME_BYTES_MAX });
             }
-            // Removing an entry that does not exist changes nothing, so the cluster does not have to remember it.
+            // Removing an entry that does not exist changes nothing, so the cluster does not have to remember
+            // it.
             if value.is_some() || after.contains_key(&name) {
                 after.entry(name).or_default().set_if_different(by, value);
             }

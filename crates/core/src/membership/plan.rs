@@ -1,7 +1,8 @@
-//! Membership changes. Operators stage them one by one, review them as a plan, and commit them together. This module has no side effects.
+//! Membership changes. Operators stage them one by one, review them as a plan, and commit them together. This
+//! module has no side effects.
 //!
-//! No data moves before the commit, so two joins and a leave move data only once. Gossip spreads the staged changes, so
-//! operators can review and commit the plan on any node.
+//! No data moves before the commit, so two joins and a leave move data only once. Gossip spreads the staged
+//! changes, so operators can review and commit the plan on any node.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -31,7 +32,8 @@ pub enum Change {
 }
 
 impl Change {
-    /// Returns whether this change declares a member dead. It cannot wait for an ownership change in progress, because that may be waiting for the dead member.
+    /// Returns whether this change declares a member dead. It cannot wait for an ownership change in
+    /// progress, because that may be waiting for the dead member.
     pub fn is_forced(&self) -> bool {
         matches!(self, Self::Remove | Self::Replace { departure: Departure::Dead, .. })
     }
@@ -72,16 +74,18 @@ pub enum PlanError {
     TooFewMembers { left: usize, n: u8 },
     /// No changes are staged, and the owners already match the shares of the members.
     NothingToDo,
-    /// An ownership change is in progress. Until it finishes, only dead members can be removed or replaced. While it is copying data, nodes can also be added.
+    /// An ownership change is in progress. Until it finishes, only dead members can be removed or replaced.
+    /// While it is copying data, nodes can also be added.
     Moving,
-    /// This node's release is too old for the ring that the change would create. Dead members can still be removed, or replaced by a node on a later release.
+    /// This node's release is too old for the ring that the change would create. Dead members can still be
+    /// removed, or replaced by a node on a later release.
     OldRelease(NodeId),
     /// The staged changes differ from the plan that the operator has reviewed.
     Changed,
     /// A bucket's properties were not set.
     Props(PropsError),
-    /// The change was made, but this node could not save it. If the node stops before other nodes have heard of the
-    /// change, the change is lost.
+    /// The change was made, but this node could not save it. If the node stops before other nodes have heard
+    /// of the change, the change is lost.
     NotKept,
     /// This node is not a member, or does not have the cluster state yet.
     NotAMember,
@@ -93,7 +97,8 @@ pub enum PlanError {
     N { asked: u8, now: u8, n_max: u8 },
     /// Only a change whose new homes are still fetching their data can be cancelled.
     NotCopying,
-    /// The change cannot be cancelled, because this home is gone, or is leaving while a member runs an earlier release.
+    /// The change cannot be cancelled, because this home is gone, or is leaving while a member runs an
+    /// earlier release.
     Departs(NodeId),
 }
 
@@ -116,9 +121,11 @@ impl Cluster {
         Ok(self.apply_staged(None)?.1)
     }
 
-    /// Commits the staged changes, which starts an ownership change in a new epoch of the ring. Changes that have to wait for one in progress stay staged.
+    /// Commits the staged changes, which starts an ownership change in a new epoch of the ring. Changes that
+    /// have to wait for one in progress stay staged.
     ///
-    /// `shown` is the plan that the operator has reviewed, if any. If it differs from the current plan, nothing is committed. `flaw` can enable a planted bug.
+    /// `shown` is the plan that the operator has reviewed, if any. If it differs from the current plan,
+    /// nothing is committed. `flaw` can enable a planted bug.
     pub fn commit(
         &mut self,
         by: NodeId,
@@ -182,7 +189,11 @@ impl Cluster {
 
     /// Returns this state with the staged changes applied, and the plan of these changes.
     ///
-    /// Partitions cannot start to move while another ownership change is in progress, or while a member runs an old release. In that case only forced changes are applied, together with joins, because too few members might remain otherwise. Only the list of members changes, and the partitions move later (see `next_ring`). They also move later if the changes [restart](Self::is_restarted_by) the one in progress.
+    /// Partitions cannot start to move while another ownership change is in progress, or while a member runs
+    /// an old release. In that case only forced changes are applied, together with joins, because too few
+    /// members might remain otherwise. Only the list of members changes, and the partitions move later (see
+    /// `next_ring`). They also move later if the changes [restart](Self::is_restarted_by) the one in
+    /// progress.
     fn apply_staged(&self, flaw: Option<Flaw>) -> Result<(Self, Plan), PlanError> {
         let mut changes = self.staged.value.clone();
         let is_restart = self.is_restarted_by(&changes);
@@ -237,9 +248,12 @@ impl Cluster {
         Ok((changed, Plan::new(changes, ring)))
     }
 
-    /// Returns whether committing `changes` reverts the ring change in progress, so that it restarts with more members. It may be stuck because its new homes have no space, so a joining node cannot wait for it to finish.
+    /// Returns whether committing `changes` reverts the ring change in progress, so that it restarts with
+    /// more members. It may be stuck because its new homes have no space, so a joining node cannot wait for
+    /// it to finish.
     ///
-    /// A commit that declares a member dead lets the change continue, because the new homes may have the last copies.
+    /// A commit that declares a member dead lets the change continue, because the new homes may have the last
+    /// copies.
     pub fn is_restarted_by(&self, changes: &BTreeMap<NodeId, Change>) -> bool {
         self.ring.phase() == Some(Phase::Copying)
             && changes.values().any(Change::adds_member)
@@ -253,7 +267,8 @@ impl Cluster {
         settled.ring.moving_to(settled.claim_homes(&homes, None))
     }
 
-    /// Returns how many members must remain. A change that is waiting for a dead member must be able to finish without it, even if N then stays lower than operators want.
+    /// Returns how many members must remain. A change that is waiting for a dead member must be able to
+    /// finish without it, even if N then stays lower than operators want.
     fn n_to_keep(&self, is_forced: bool) -> u8 {
         if is_forced { self.homes_per_get() } else { self.wanted_n() }
     }
@@ -349,10 +364,15 @@ impl fmt::Display for PlanError {
                 )
             }
             Self::OldRelease(node) => write!(f, "{node} {}", Self::OLD_RELEASE),
-            Self::Changed => write!(f, "the staged changes differ from the plan that was shown; review the plan again"),
+            Self::Changed => {
+                write!(f, "the staged changes differ from the plan that was shown; review the plan again")
+            }
             Self::Props(error) => error.fmt(f),
             Self::NotKept => {
-                write!(f, "committed, but this node could not save the change to disk; check the status later")
+                write!(
+                    f,
+                    "committed, but this node could not save the change to disk; check the status later"
+                )
             }
             Self::NotAMember => write!(f, "this node is not a member of the cluster"),
             Self::Type(error) => error.fmt(f),

@@ -1,4 +1,5 @@
-//! Whether a valid commit or cancellation is also safe. Drivers check this before they submit it, because an operator may accept the risk. This module has no side effects.
+//! Whether a valid commit or cancellation is also safe. Drivers check this before they submit it, because an
+//! operator may accept the risk. This module has no side effects.
 
 use alloc::vec::Vec;
 
@@ -17,7 +18,8 @@ pub struct PlanRisks {
 }
 
 impl Status<'_> {
-    /// Returns the nodes that do not answer requests, and those to which the driver's connection `has_failed`. A joining node need not answer.
+    /// Returns the nodes that do not answer requests, and those to which the driver's connection
+    /// `has_failed`. A joining node need not answer.
     pub fn unreachable(&self, has_failed: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
         let cluster = self.cluster();
         let silent = [self.down(), self.suspected()].concat();
@@ -27,7 +29,8 @@ impl Status<'_> {
 }
 
 impl Cluster {
-    /// Returns the risks of committing `plan`. A removal may proceed despite `unreachable` members, because more removals may have to follow.
+    /// Returns the risks of committing `plan`. A removal may proceed despite `unreachable` members, because
+    /// more removals may have to follow.
     pub fn risks_of_commit(&self, plan: &Plan, unreachable: &[NodeId]) -> PlanRisks {
         let is_raising = self.homes_per_get() < self.homes_per_key();
         let is_removal = plan.changes.values().any(Change::is_forced);
@@ -36,7 +39,8 @@ impl Cluster {
         PlanRisks { last_copies: if is_raising { self.abandoned_partitions(plan) } else { 0 }, awaited }
     }
 
-    /// Returns the risks of a cancellation. A joining node may have copies of acknowledged writes, so only an operator can declare it `dead`.
+    /// Returns the risks of a cancellation. A joining node may have copies of acknowledged writes, so only an
+    /// operator can declare it `dead`.
     pub fn risks_of_cancel(&self, dead: &[NodeId], unreachable: &[NodeId]) -> PlanRisks {
         let mut awaited = self.newcomers();
         awaited.retain(|node| unreachable.contains(node) && !dead.contains(node));
@@ -53,7 +57,8 @@ impl Cluster {
         self.active().chain(newcomers).filter(|node| !plan.declares_dead(*node)).collect()
     }
 
-    /// Counts the partitions whose homes `plan` all declares dead. New homes that are still fetching their data do not count as homes.
+    /// Counts the partitions whose homes `plan` all declares dead. New homes that are still fetching their
+    /// data do not count as homes.
     pub fn abandoned_partitions(&self, plan: &Plan) -> usize {
         let is_dead = |node: &NodeId| plan.declares_dead(*node);
         let homes = |partition| self.ring.read_homes(Partition(partition), self.homes_per_get());

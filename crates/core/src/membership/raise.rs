@@ -1,6 +1,7 @@
 //! The N that operators have requested. This module has no side effects.
 //!
-//! The ring determines which N is in effect. But a commit can lose to that of another operator, so the requested N is stored as well, and the members then raise N again automatically.
+//! The ring determines which N is in effect. But a commit can lose to that of another operator, so the
+//! requested N is stored as well, and the members then raise N again automatically.
 
 use super::cluster::Cluster;
 use super::plan::PlanError;
@@ -9,12 +10,14 @@ use crate::id::NodeId;
 use crate::ring::{HOMES_MAX, PREFERENCE_LIST_MAX};
 
 impl Cluster {
-    /// Returns the number of homes of a key. While N is being raised, this is the new number, which puts already use.
+    /// Returns the number of homes of a key. While N is being raised, this is the new number, which puts
+    /// already use.
     pub fn homes_per_key(&self) -> u8 {
         self.ring.n().unwrap_or(self.n)
     }
 
-    /// Returns the number of homes that a get reads from. While new homes are fetching their data, this is the old number.
+    /// Returns the number of homes that a get reads from. While new homes are fetching their data, this is
+    /// the old number.
     pub fn homes_per_get(&self) -> u8 {
         self.homes_per_key().min(self.ring.n_of_read_and_joint()[0])
     }
@@ -43,7 +46,8 @@ impl Cluster {
         self.set_requested_n(RequestedN::Staged, by, None);
     }
 
-    /// Records the committed N. `None` leaves N as it is in the ring. The same commit writes the same state on every node.
+    /// Records the committed N. `None` leaves N as it is in the ring. The same commit writes the same state
+    /// on every node.
     pub(super) fn want_n(&mut self, n: Option<u8>) {
         self.set_requested_n(RequestedN::Committed, NodeId(0), n);
     }

@@ -6,7 +6,8 @@ use crate::id::NodeId;
 
 /// A last-writer-wins register that orders writes by a count, never by a clock.
 ///
-/// Concurrent writes can have the same count. The node with the higher ID then wins. If even the node is the same, because its disk was swapped, the greater value wins.
+/// Concurrent writes can have the same count. The node with the higher ID then wins. If even the node is the
+/// same, because its disk was swapped, the greater value wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Register<T> {
     /// The number of writes, as far as the last writer knew.
@@ -18,7 +19,9 @@ pub struct Register<T> {
 impl<T: Clone + Ord> Register<T> {
     /// Writes `value`.
     ///
-    /// The count saturates, because after wrapping around, this write would be older than all others. No cluster writes that often, but a faulty peer may claim to have. From then on, only the writer and the value decide which write wins.
+    /// The count saturates, because after wrapping around, this write would be older than all others. No
+    /// cluster writes that often, but a faulty peer may claim to have. From then on, only the writer and the
+    /// value decide which write wins.
     pub fn set(&mut self, by: NodeId, value: T) {
         *self = Self { count: self.count.saturating_add(1), by, value };
     }

@@ -1,4 +1,5 @@
-//! Decides whether a member may stop, so that no key loses its default quorum or its last copy. This module has no side effects.
+//! Decides whether a member may stop, so that no key loses its default quorum or its last copy. This module
+//! has no side effects.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -39,7 +40,8 @@ pub enum StopObstacle<'a> {
 }
 
 impl StopCheck {
-    /// Returns what must be resolved before `stopping` may stop. An unresponsive member counts even if the two share no key, because it may have hints for any home.
+    /// Returns what must be resolved before `stopping` may stop. An unresponsive member counts even if the
+    /// two share no key, because it may have hints for any home.
     pub fn obstacles(&self, stopping: &str) -> Vec<StopObstacle<'_>> {
         if !self.members.contains_key(stopping) {
             return Vec::new();

@@ -1,11 +1,21 @@
 //! Detects that a node runs on a stale copy of its disk, or that another process runs on a copy of it.
 //!
-//! Disks get copied: a backup is restored next to the running cluster, a snapshot is rolled back, or a machine is cloned. Boot counts alone cannot distinguish a copy from the original, because the copy may have been started more often. So there are four rules:
+//! Disks get copied: a backup is restored next to the running cluster, a snapshot is rolled back, or a
+//! machine is cloned. Boot counts alone cannot distinguish a copy from the original, because the copy may
+//! have been started more often. So there are four rules:
 //!
-//! - **Peers remember how much a store contained.** Each acknowledgement carries a [`StoreMark`]. A store that starts with less than a peer remembers is stale or has lost data, even if it has the highest boot count ([`StoreMark::lacks`]).
-//! - **The cluster remembers its last reaping.** Marks are only kept in memory. But all members save a fence before tombstones are reaped, so a disk with a lower fence is stale, however often its peers have restarted.
-//! - **Peers stay with the boot that they have accepted.** Each boot generates a random boot ID. Before a driver accepts a connection, it asks [`PeerAdmission`], which rejects it while another boot of the same node is still sending messages.
-//! - **A store discards its data only if the cluster can do without it.** A node quarantines a stale disk only if it may contain reaped values, and all other members have all their data. See [`Verdict`](crate::startup::Verdict).
+//! - **Peers remember how much a store contained.** Each acknowledgement carries a [`StoreMark`]. A store
+//!   that starts with less than a peer remembers is stale or has lost data, even if it has the highest boot
+//!   count ([`StoreMark::lacks`]).
+//! - **The cluster remembers its last reaping.** Marks are only kept in memory. But all members save a fence
+//!   before tombstones are reaped, so a disk with a lower fence is stale, however often its peers have
+//!   restarted.
+//! - **Peers stay with the boot that they have accepted.** Each boot generates a random boot ID. Before a
+//!   driver accepts a connection, it asks [`PeerAdmission`], which rejects it while another boot of the same
+//!   node is still sending messages.
+//! - **A store discards its data only if the cluster can do without it.** A node quarantines a stale disk
+//!   only if it may contain reaped values, and all other members have all their data. See
+//!   [`Verdict`](crate::startup::Verdict).
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -26,9 +36,11 @@ pub struct StoreMark {
 }
 
 impl StoreMark {
-    /// Returns whether a store has lost data since `self` was recorded. `own` is its mark at the start of its current boot.
+    /// Returns whether a store has lost data since `self` was recorded. `own` is its mark at the start of its
+    /// current boot.
     ///
-    /// Only a mark from an earlier boot can prove this. A later boot, or another with the same number, ran on a different copy of the disk.
+    /// Only a mark from an earlier boot can prove this. A later boot, or another with the same number, ran on
+    /// a different copy of the disk.
     pub fn lacks(&self, own: &Self) -> bool {
         self.store == own.store && self.boot < own.boot && self.commits > own.commits
     }
@@ -41,16 +53,19 @@ pub(super) struct StoreMarks(BTreeMap<NodeId, NodeMarks>);
 #[derive(Clone, Debug)]
 struct NodeMarks {
     last: StoreMark,
-    /// The highest marks of the node. The marks of one store are from different boots, and each is higher than the one
-    /// before.
+    /// The highest marks of the node. The marks of one store are from different boots, and each is higher
+    /// than the one before.
     highest: Vec<StoreMark>,
 }
 
 impl StoreMarks {
-    /// The number of marks kept for each node. Older ones are not needed, because all members know the number of a boot that has written something.
+    /// The number of marks kept for each node. Older ones are not needed, because all members know the number
+    /// of a boot that has written something.
     const KEPT_MAX: usize = 4;
 
-    /// Records a mark of `node`. A lower mark than before comes from a stale disk. An equal one comes from a boot that has written nothing, and proves less than the mark of the earlier boot. Neither replaces the earlier mark.
+    /// Records a mark of `node`. A lower mark than before comes from a stale disk. An equal one comes from a
+    /// boot that has written nothing, and proves less than the mark of the earlier boot. Neither replaces the
+    /// earlier mark.
     pub fn note(&mut self, node: NodeId, mark: StoreMark) {
         let known = self.0.entry(node).or_insert(NodeMarks { last: mark, highest: Vec::new() });
         known.last = mark;
@@ -64,14 +79,16 @@ impl StoreMarks {
         }
     }
 
-    /// Forgets what `node` contained before its current boot. It knows that it has lost data, and may continue with the rest.
+    /// Forgets what `node` contained before its current boot. It knows that it has lost data, and may
+    /// continue with the rest.
     pub fn forget_earlier_boots(&mut self, node: NodeId) {
         if let Some(NodeMarks { last, highest }) = self.0.get_mut(&node) {
             *highest = alloc::vec![*last];
         }
     }
 
-    /// Returns the mark that can prove to `node` that its disk is stale: the highest from before its current boot, or else the highest of all.
+    /// Returns the mark that can prove to `node` that its disk is stale: the highest from before its current
+    /// boot, or else the highest of all.
     pub fn of(&self, node: NodeId) -> Option<StoreMark> {
         let NodeMarks { last, highest } = self.0.get(&node)?;
         let of_store = || highest.iter().rev().filter(|mark| mark.store == last.store);
@@ -91,11 +108,13 @@ pub struct BootId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BootConflict {
     pub by: BootId,
-    /// Whether that boot is certainly still running: it has kept sending messages for longer than the network could delay those of a process that has exited.
+    /// Whether that boot is certainly still running: it has kept sending messages for longer than the network
+    /// could delay those of a process that has exited.
     pub is_proven: bool,
 }
 
-/// Decides which boot of each peer a driver accepts, only one at a time. The decisions depend only on what the driver reports, so the simulator and a real node reject the same connections.
+/// Decides which boot of each peer a driver accepts, only one at a time. The decisions depend only on what
+/// the driver reports, so the simulator and a real node reject the same connections.
 #[derive(Clone, Debug, Default)]
 pub struct PeerAdmission(BTreeMap<NodeId, AcceptedBoot>);
 
@@ -111,7 +130,8 @@ struct AcceptedBoot {
 struct CompetingBoot {
     /// The time of its first attempt. After a long pause, its next attempt counts as the first one again.
     first_attempt_at: Instant,
-    /// The time of its first attempt since the accepted boot was last heard from. If that boot then stays silent for [`PeerAdmission::SILENCE_MAX`], it has exited.
+    /// The time of its first attempt since the accepted boot was last heard from. If that boot then stays
+    /// silent for [`PeerAdmission::SILENCE_MAX`], it has exited.
     waiting_since: Instant,
 }
 
@@ -122,14 +142,16 @@ impl CompetingBoot {
 }
 
 impl PeerAdmission {
-    /// A boot has exited if it sends nothing for this long after another boot has tried to connect under the same node ID.
+    /// A boot has exited if it sends nothing for this long after another boot has tried to connect under the
+    /// same node ID.
     pub const SILENCE_MAX: Duration = Duration::from_secs(3);
     /// After a pause of this length between two attempts, the next one counts as the first attempt.
     const PAUSE_MAX: Duration = Duration::from_secs(60);
 
     /// Decides whether the driver may accept `boot`, which claims to be a boot of `node`.
     ///
-    /// After a rejection, the driver should send a [`Ping`](crate::message::LivenessMessage) to the accepted boot. If that one does not answer, a later attempt is admitted.
+    /// After a rejection, the driver should send a [`Ping`](crate::message::LivenessMessage) to the accepted
+    /// boot. If that one does not answer, a later attempt is admitted.
     pub fn admit(&mut self, now: Instant, node: NodeId, boot: BootId) -> Result<(), BootConflict> {
         let Some(accepted) = self.0.get_mut(&node).filter(|accepted| accepted.boot != boot) else {
             self.0.entry(node).or_insert(AcceptedBoot { boot, last_heard_at: now, rival: None });
@@ -169,7 +191,8 @@ pub enum NotReadyReason {
     Starting,
     /// Another process runs under the same node ID. `peer` has accepted that one, and rejected this one.
     Occupied { peer: NodeId },
-    /// The disk is a stale copy, or has lost data. The node quarantines it as soon as `awaited` more members report that they have all their data.
+    /// The disk is a stale copy, or has lost data. The node quarantines it as soon as `awaited` more members
+    /// report that they have all their data.
     OldCopy { awaited: u32 },
 }
 

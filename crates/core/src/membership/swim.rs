@@ -1,13 +1,29 @@
-//! SWIM failure detection (Das, Gupta, Motivala 2002), with suspicion and infection-style dissemination. It finds out which members are up, at a load per node that does not depend on their number.
+//! SWIM failure detection (Das, Gupta, Motivala 2002), with suspicion and infection-style dissemination. It
+//! finds out which members are up, at a load per node that does not depend on their number.
 //!
-//! The `foca` crate implements the protocol. It has no clock, sockets or randomness of its own, so the same calls with the same seed have the same effects. This module supplies identities, times and the message encoding, and adapts `foca` to the ring:
+//! The `foca` crate implements the protocol. It has no clock, sockets or randomness of its own, so the same
+//! calls with the same seed have the same effects. This module supplies identities, times and the message
+//! encoding, and adapts `foca` to the ring:
 //!
-//! - **The ring determines the members.** `foca` would let any node join, and would learn about members from other nodes. Here, non-members only get answers to their probes. Updates about them are removed before `foca` sees them, and a removed member is forgotten immediately.
-//! - **The ring lists nodes, but not their boots.** A member starts as [`Identity::placeholder`]. A node accepts messages that are addressed to an earlier boot, and answers with its current identity. `foca` would ignore them until the new identity has spread, so every restart would raise a suspicion.
-//! - **A member that is down can come back.** In SWIM, nobody contacts a member that is down, so the two halves of a healed partition would ignore each other forever. Here, each node keeps announcing itself to the members that it considers down, one per interval. A node that hears from such a member replies with a down notice, and the member comes back under a greater identity. `foca` can do this only while some other member is up.
-//! - **A suspect is told directly**, by pings that contain the suspicion, for as long as it lasts (Lifeguard's buddy system, Dadgar et al. 2018). With gossip alone, a refutation would not reach nodes that missed the previous one. With eight nodes and 10% message loss, one suspicion in seventeen would then declare a live node down.
-//! - **A refuted suspicion has no further effect.** `foca` sends a down notice even when a refuted suspicion times out. The receiver would change its identity needlessly, so such notices are dropped.
-//! - **An old identity never outlives a newer one.** A node that starts on a stale disk may have a lower identity than before. When it hears of the greater one, it adopts an even greater one.
+//! - **The ring determines the members.** `foca` would let any node join, and would learn about members from
+//!   other nodes. Here, non-members only get answers to their probes. Updates about them are removed before
+//!   `foca` sees them, and a removed member is forgotten immediately.
+//! - **The ring lists nodes, but not their boots.** A member starts as [`Identity::placeholder`]. A node
+//!   accepts messages that are addressed to an earlier boot, and answers with its current identity. `foca`
+//!   would ignore them until the new identity has spread, so every restart would raise a suspicion.
+//! - **A member that is down can come back.** In SWIM, nobody contacts a member that is down, so the two
+//!   halves of a healed partition would ignore each other forever. Here, each node keeps announcing itself to
+//!   the members that it considers down, one per interval. A node that hears from such a member replies with
+//!   a down notice, and the member comes back under a greater identity. `foca` can do this only while some
+//!   other member is up.
+//! - **A suspect is told directly**, by pings that contain the suspicion, for as long as it lasts
+//!   (Lifeguard's buddy system, Dadgar et al. 2018). With gossip alone, a refutation would not reach nodes
+//!   that missed the previous one. With eight nodes and 10% message loss, one suspicion in seventeen would
+//!   then declare a live node down.
+//! - **A refuted suspicion has no further effect.** `foca` sends a down notice even when a refuted suspicion
+//!   times out. The receiver would change its identity needlessly, so such notices are dropped.
+//! - **An old identity never outlives a newer one.** A node that starts on a stale disk may have a lower
+//!   identity than before. When it hears of the greater one, it adopts an even greater one.
 
 mod codec;
 mod identity;
@@ -33,9 +49,11 @@ use crate::invariants::ends;
 use crate::node_map::NodeMap;
 use crate::time::Instant;
 
-/// The paper's k: how many other nodes are asked to probe a node that does not answer. This value and the next two are memberlist's defaults for local networks.
+/// The paper's k: how many other nodes are asked to probe a node that does not answer. This value and the
+/// next two are memberlist's defaults for local networks.
 const INDIRECT_PROBES: NonZeroUsize = NonZeroUsize::new(3).expect("three is not zero");
-/// How long a suspect has to refute a suspicion before it is declared down, in probe intervals per decimal digit of the number of nodes. Updates take logarithmic time to reach the suspect and come back.
+/// How long a suspect has to refute a suspicion before it is declared down, in probe intervals per decimal
+/// digit of the number of nodes. Updates take logarithmic time to reach the suspect and come back.
 const SUSPICION_INTERVALS: u32 = 4;
 /// How often each node retransmits an update, per decimal digit of the number of nodes.
 const RETRANSMISSIONS: u32 = 4;
@@ -48,8 +66,8 @@ fn foca_config(interval: Duration, nodes: usize) -> foca::Config {
     let transmissions = u8::try_from(RETRANSMISSIONS * digits(nodes)).unwrap_or(u8::MAX);
     foca::Config {
         probe_period: interval,
-        // A probed node has this time to answer before other nodes are asked to probe it. It must be less than half of
-        // the interval, because the indirect probe has to fit into the interval too.
+        // A probed node has this time to answer before other nodes are asked to probe it. It must be less
+        // than half of the interval, because the indirect probe has to fit into the interval too.
         probe_rtt: interval * 3 / 10,
         num_indirect_probes: INDIRECT_PROBES,
         max_transmissions: NonZeroU8::new(transmissions).expect("the number of transmissions is at least 1"),
@@ -64,7 +82,8 @@ fn foca_config(interval: Duration, nodes: usize) -> foca::Config {
     }
 }
 
-/// Returns ceil(log10(`nodes` + 1)), the measure that memberlist uses for the size of a cluster, without floats.
+/// Returns ceil(log10(`nodes` + 1)), the measure that memberlist uses for the size of a cluster, without
+/// floats.
 fn digits(nodes: usize) -> u32 {
     nodes.checked_ilog10().unwrap_or(0) + 1
 }
@@ -84,7 +103,8 @@ pub(crate) enum SwimEffect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SwimTimer {
-    /// The probed member has not answered in time: ask other nodes to probe it. If both are due, this timer runs before [`SwimTimer::Probe`].
+    /// The probed member has not answered in time: ask other nodes to probe it. If both are due, this timer
+    /// runs before [`SwimTimer::Probe`].
     IndirectProbe { probed: Identity, token: TimerToken },
     /// Evaluate the last probe, and start the next one.
     Probe { token: TimerToken },
@@ -107,7 +127,8 @@ pub struct IgnoredSwimMessages {
 /// The failure detector of one node. It considers all members up until it finds that they are down.
 pub(crate) struct Swim {
     me: NodeId,
-    /// The paper's T': in each interval, a node probes one other node, and tries to reach one member that it considers down.
+    /// The paper's T': in each interval, a node probes one other node, and tries to reach one member that it
+    /// considers down.
     interval: Duration,
     foca: Foca<Identity, SwimCodec, ChaCha8Rng, NoCustomBroadcast>,
     /// The members, each with its last known index in the list of `foca`.
@@ -120,7 +141,9 @@ pub(crate) struct Swim {
 }
 
 impl Swim {
-    /// Creates the failure detector of a node that has just started, without any members. `boot` should be greater than at any earlier start. Otherwise other nodes mistake this node for its earlier boot, until it hears of that boot from them.
+    /// Creates the failure detector of a node that has just started, without any members. `boot` should be
+    /// greater than at any earlier start. Otherwise other nodes mistake this node for its earlier boot, until
+    /// it hears of that boot from them.
     pub fn new(me: NodeId, boot: u64, interval: Duration, seed: [u8; 32]) -> Self {
         let identity = Identity { boot, ..Identity::placeholder(me) };
         Self {
@@ -137,7 +160,8 @@ impl Swim {
 
     /// Sets the members, which may include this node. Updates about all other nodes are ignored from now on.
     pub fn set_members(&mut self, now: Instant, members: &[NodeId], out: &mut Vec<SwimEffect>) {
-        let members: NodeMap<_> = members.iter().filter(|node| **node != self.me).map(|node| (*node, 0)).collect();
+        let members: NodeMap<_> =
+            members.iter().filter(|node| **node != self.me).map(|node| (*node, 0)).collect();
         let left: Vec<NodeId> = self.members.nodes().filter(|node| !members.contains(*node)).collect();
         let joined: Vec<NodeId> = members.nodes().filter(|node| !self.members.contains(*node)).collect();
         let first = self.members.entries().is_empty();
@@ -155,8 +179,8 @@ impl Swim {
         }
     }
 
-    /// Handles a message from `from`. Malformed messages are counted and ignored. Messages from unknown nodes are
-    /// counted too, and only get an answer if they are probes.
+    /// Handles a message from `from`. Malformed messages are counted and ignored. Messages from unknown nodes
+    /// are counted too, and only get an answer if they are probes.
     pub fn handle(&mut self, now: Instant, from: NodeId, payload: &[u8], out: &mut Vec<SwimEffect>) {
         let Ok(mut packet) = Packet::decode(payload) else {
             self.ignored.malformed += 1;
@@ -270,7 +294,8 @@ impl Swim {
         self.foca.iter_membership_state().map(|member| *member.id()).find(|identity| identity.node == node)
     }
 
-    /// Returns `None` if `node` is not a member. `foca` shuffles its list once per round of probes, and all indexes are then refreshed.
+    /// Returns `None` if `node` is not a member. `foca` shuffles its list once per round of probes, and all
+    /// indexes are then refreshed.
     fn known_member(&mut self, node: NodeId) -> Option<&Member<Identity>> {
         let list = || self.foca.iter_membership_state();
         if list().nth(*self.members.get(node)?).is_none_or(|known| known.id().node != node) {
@@ -281,7 +306,8 @@ impl Swim {
         list().nth(*self.members.get(node)?)
     }
 
-    /// Returns whether a packet comes from a member, is addressed to this node, and does not concern an unknown node.
+    /// Returns whether a packet comes from a member, is addressed to this node, and does not concern an
+    /// unknown node.
     fn concerns_only_members(&self, from: NodeId, packet: &Packet) -> bool {
         let about = match packet.header.message {
             Message::PingReq { target: about, .. }
@@ -296,8 +322,8 @@ impl Swim {
             && self.members.contains(about)
     }
 
-    /// Answers the probe of an unknown node, which may be a member in a newer or older ring than this node's. Without
-    /// an answer, it would suspect this node and tell others. Nothing else in its packet is used.
+    /// Answers the probe of an unknown node, which may be a member in a newer or older ring than this node's.
+    /// Without an answer, it would suspect this node and tell others. Nothing else in its packet is used.
     fn answer_unknown_node(&self, from: NodeId, packet: &Packet, out: &mut Vec<SwimEffect>) {
         let foca::Header { src, dst, .. } = packet.header;
         let message = match packet.header.message {
@@ -329,7 +355,9 @@ impl Swim {
         }
     }
 
-    /// Keeps only new updates about members, and at most one about this node's current identity. That one may make the node change its identity. A second would then be about an earlier identity, which `foca` would mistake for another node.
+    /// Keeps only new updates about members, and at most one about this node's current identity. That one may
+    /// make the node change its identity. A second would then be about an earlier identity, which `foca`
+    /// would mistake for another node.
     fn filter_news(&mut self, news: &mut Vec<Member<Identity>>) {
         let me = *self.foca.identity();
         let mut has_own_news = false;
@@ -343,8 +371,8 @@ impl Swim {
         });
     }
 
-    /// Redirects a packet for an earlier identity of this node to the current one. The exception is a notice that the
-    /// earlier identity was declared down: it does not concern the current one.
+    /// Redirects a packet for an earlier identity of this node to the current one. The exception is a notice
+    /// that the earlier identity was declared down: it does not concern the current one.
     fn redirect_to_current_identity(&self, packet: &mut Packet) {
         if packet.header.message != Message::TurnUndead && packet.header.dst < *self.foca.identity() {
             packet.header.dst = *self.foca.identity();
@@ -385,8 +413,8 @@ struct Effects<'a> {
 }
 
 impl Effects<'_> {
-    /// Pings the suspect with the suspicion, and schedules the next ping. If the suspect receives one of them, its
-    /// answer refutes the suspicion.
+    /// Pings the suspect with the suspicion, and schedules the next ping. If the suspect receives one of
+    /// them, its answer refutes the suspicion.
     fn ping_suspect(&mut self, suspect: Identity, incarnation: Incarnation) {
         // Only `foca` knows this node's incarnation. Incarnation 0 never overrides another one.
         let header =

@@ -23,7 +23,8 @@ impl Machines {
     }
 }
 
-/// Applies an operator's request. Returns a plan only for those that stage, show or commit membership changes.
+/// Applies an operator's request. Returns a plan only for those that stage, show or commit membership
+/// changes.
 fn administer(
     cluster: &mut Cluster,
     me: NodeId,

@@ -63,7 +63,8 @@ impl Machines {
         }
     }
 
-    /// Rejects the queued requests if users or grants have changed since `known`. The driver authorized them under the old ones, and a node on a new disk, for example, starts without any users.
+    /// Rejects the queued requests if users or grants have changed since `known`. The driver authorized them
+    /// under the old ones, and a node on a new disk, for example, starts without any users.
     pub(super) fn reject_waiting_clients(&mut self, cx: &mut Cx, known: &Cluster) {
         if !self.waiting_clients.is_empty() && !cx.env.cluster.has_same_driver_metadata(known) {
             for client in self.waiting_clients.drain(..) {
@@ -72,7 +73,8 @@ impl Machines {
         }
     }
 
-    /// Returns whether this node has memory for the put, and a store that keeps up. A retry of a put that it knows needs neither.
+    /// Returns whether this node has memory for the put, and a store that keeps up. A retry of a put that it
+    /// knows needs neither.
     pub(super) fn may_coordinate(&self, cx: &Cx, put: &PutRequest) -> bool {
         let keeps_up = !cx.storage_is_stalled() && cx.admits_update(&put.key, Work::New);
         (cx.storage_has_room_for_values() && keeps_up) || self.puts.knows(put)

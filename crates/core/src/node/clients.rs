@@ -90,7 +90,8 @@ impl Machines {
         Ok(())
     }
 
-    /// Coordinates the put if this node is one of the key's homes and is not overloaded. Otherwise forwards it.
+    /// Coordinates the put if this node is one of the key's homes and is not overloaded. Otherwise forwards
+    /// it.
     pub(super) fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let is_home = cx.read_homes(&put.key, put.needs.n).contains(&cx.me());
         if !is_home {
@@ -136,7 +137,8 @@ fn without_unsupported_attempt(cx: &Cx, context: Context, request: RequestId, fe
     }
 }
 
-/// Rejects a data type operation in a bucket that drops siblings, because concurrent operations would be lost.
+/// Rejects a data type operation in a bucket that drops siblings, because concurrent operations would be
+/// lost.
 pub(super) fn check_data_type(cx: &Cx, put: &PutRequest) -> Result<(), InvalidRequest> {
     match put.write.value {
         WriteContent::Changed(_) if cx.policy(&put.key) != Policy::KeepSiblings => {

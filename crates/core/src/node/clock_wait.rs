@@ -1,4 +1,5 @@
-//! Holds client requests back until this node has read its peers' clocks, after a start or a jump of its own clock.
+//! Holds client requests back until this node has read its peers' clocks, after a start or a jump of its own
+//! clock.
 
 use super::Machines;
 use crate::boundary::ClientRequest;
@@ -8,7 +9,8 @@ use crate::deadlines::Timer;
 use crate::time::Instant;
 
 impl Machines {
-    /// Call this before each input. After a start, the wait is timed from the input that makes the node ready.
+    /// Call this before each input. After a start, the wait is timed from the input that makes the node
+    /// ready.
     pub(super) fn watch_clocks(cx: &mut Cx) {
         if cx.env.config.compares_clocks {
             cx.env.watch_own_clock(cx.now);
@@ -18,7 +20,8 @@ impl Machines {
         }
     }
 
-    /// Returns whether `request` has to wait, and if so arms a timer for the end of the wait. Once a majority of the clocks is known, it waits for at most a quarter of its timeout.
+    /// Returns whether `request` has to wait, and if so arms a timer for the end of the wait. Once a majority
+    /// of the clocks is known, it waits for at most a quarter of its timeout.
     pub(super) fn wait_for_clocks(
         &mut self,
         cx: &mut Cx,

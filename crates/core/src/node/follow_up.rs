@@ -45,7 +45,8 @@ impl Machines {
             self.handoff.check_all(cx);
             cx.env.may_lack_hints = true;
         }
-        // A node may only report partitions for a ring version that it has saved. A partition that no other node holds can be complete before that, so its report waits.
+        // A node may only report partitions for a ring version that it has saved. A partition that no other
+        // node holds can be complete before that, so its report waits.
         if !self.exchanges.schedule.received.is_empty() && cx.env.cluster.has_seen(cx.me(), self.ring) {
             for partition in core::mem::take(&mut self.exchanges.schedule.received) {
                 self.gossip.report_received(cx, partition);

@@ -56,7 +56,8 @@ impl Machines {
         }
     }
 
-    /// Coordinates an offered put. If the ticket has already been used, reports the status of the put instead.
+    /// Coordinates an offered put. If the ticket has already been used, reports the status of the put
+    /// instead.
     fn on_proceed(&mut self, cx: &mut Cx, from: NodeId, op: OpId, ticket: OpId, key: &Key) {
         let caller = Caller::Peer { node: from, op };
         if let Some(put) = self.offers.redeem(cx, caller, ticket) {

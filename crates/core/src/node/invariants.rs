@@ -1,4 +1,5 @@
-//! The invariants of a node: those of each state machine, and that finished operations leave nothing in the shared tables.
+//! The invariants of a node: those of each state machine, and that finished operations leave nothing in the
+//! shared tables.
 
 use super::{Machines, Node};
 use crate::deadlines::Timer;
@@ -7,11 +8,13 @@ use crate::invariants::Inspection;
 use crate::peer_requests::Requester;
 
 impl Node {
-    /// Checks the invariants that must hold between two inputs. Simulators and tests call this after each [`Node::handle`], so it allocates nothing, and only samples a few entries of each table.
+    /// Checks the invariants that must hold between two inputs. Simulators and tests call this after each
+    /// [`Node::handle`], so it allocates nothing, and only samples a few entries of each table.
     ///
     /// # Panics
     ///
-    /// Panics if the state is inconsistent. The checks assume that peers follow the protocol, so do not call this in production.
+    /// Panics if the state is inconsistent. The checks assume that peers follow the protocol, so do not call
+    /// this in production.
     pub fn check_invariants(&self) {
         // A node that quarantines its disk stops in the middle of an input.
         if self.startup.has_stopped() {

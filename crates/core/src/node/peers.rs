@@ -14,7 +14,8 @@ use crate::transit::LinkMessage;
 impl Machines {
     pub(super) fn on_peer(&mut self, cx: &mut Cx, from: NodeId, mut message: Message) {
         self.gossip.note_caller(cx, from, &message);
-        // Former members are ignored, because their data may include values that have since been deleted and reaped. If this node has left, it must not store anything, because it could not hand it off.
+        // Former members are ignored, because their data may include values that have since been deleted and
+        // reaped. If this node has left, it must not store anything, because it could not hand it off.
         let cluster = &cx.env.cluster;
         let is_gone = (cluster.is_gone(from) && !rescued_write::take_mark(from, &mut message))
             || cluster.is_gone(cx.me());
@@ -34,7 +35,8 @@ impl Machines {
             Message::Swim(payload) => self.failure_detector.on_message(cx, from, &payload),
             Message::Replica(message) => self.on_replica(cx, from, message),
             Message::Forward(message) => self.on_forward(cx, from, message),
-            // While this store may be stale, a recovering home gets no reply: it must not catch up without the writes that only this store may have.
+            // While this store may be stale, a recovering home gets no reply: it must not catch up without
+            // the writes that only this store may have.
             Message::AntiEntropy(message) => {
                 if cx.startup.is_serving() && self.gossip.has_compared_with(cx, from) {
                     self.on_anti_entropy(cx, from, message);

@@ -1,4 +1,5 @@
-//! Quarantines a stale disk, once the other members no longer need it and have the writes that were made on it.
+//! Quarantines a stale disk, once the other members no longer need it and have the writes that were made on
+//! it.
 
 use alloc::vec::Vec;
 

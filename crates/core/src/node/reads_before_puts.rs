@@ -19,7 +19,8 @@ use crate::replica::WriteContent;
 use crate::time::Instant;
 
 impl Machines {
-    /// Reads the key before a data type operation, if this home may have missed a delete. Returns `true` if the put now waits for that read.
+    /// Reads the key before a data type operation, if this home may have missed a delete. Returns `true` if
+    /// the put now waits for that read.
     pub(super) fn catch_up_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
         let WriteContent::Changed(mutation) = &put.write.value else { return false };
         if cx.has(Flaw::AssignmentIgnoresContext) && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
@@ -45,7 +46,8 @@ impl Machines {
         }
     }
 
-    /// Reads the key of an operation that the local copy of a data type has rejected, and then tries the operation again.
+    /// Reads the key of an operation that the local copy of a data type has rejected, and then tries the
+    /// operation again.
     pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) {
         let waiting = ConditionalPut::new(caller, ReadPurpose::Refused, put.clone());
         if let Err(error) = self.read_for_put(cx, waiting, put.expires_at) {
@@ -53,7 +55,8 @@ impl Machines {
         }
     }
 
-    /// Fails an operation with the error of its get. "No such element" could be wrong, and the client would conclude that there is nothing to remove.
+    /// Fails an operation with the error of its get. "No such element" could be wrong, and the client would
+    /// conclude that there is nothing to remove.
     fn fail_unread_change(&self, cx: &mut Cx, caller: Caller, put: &PutRequest, error: ClientError) {
         let error = if self.puts.knows(put) { put.timeout() } else { put.unless_in_doubt(error) };
         answer_caller(cx, caller, Err(error));
@@ -112,7 +115,9 @@ impl Machines {
         }
     }
 
-    /// Applies an operation to a copy that may be stale, unless too few nodes are reachable for W. The client would then retry it elsewhere, and the other nodes would not learn for a long time that this one has applied it too.
+    /// Applies an operation to a copy that may be stale, unless too few nodes are reachable for W. The client
+    /// would then retry it elsewhere, and the other nodes would not learn for a long time that this one has
+    /// applied it too.
     fn change_without_read(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let reachable =
             cx.env.cluster.active().filter(|member| !cx.env.liveness.ignores_pings(*member)).count();

@@ -1,4 +1,5 @@
-//! Reads and writes between nodes: requests go to the [`ReplicaServer`], and replies to the state machine that asked.
+//! Reads and writes between nodes: requests go to the [`ReplicaServer`], and replies to the state machine
+//! that asked.
 
 use super::Machines;
 use crate::cx::Cx;
@@ -11,7 +12,8 @@ use crate::version::Siblings;
 
 impl Machines {
     pub(super) fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {
-        // Anti-entropy sends `Read`, and handoff sends `Confirm`. A client's write cannot be distinguished from a hint or a repair.
+        // Anti-entropy sends `Read`, and handoff sends `Confirm`. A client's write cannot be distinguished
+        // from a hint or a repair.
         if matches!(message, ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. }) {
             cx.foreground_request();
         }
@@ -22,7 +24,8 @@ impl Machines {
         }
         let is_serving = cx.startup.is_serving();
         match message {
-            // Until this node knows that its disk is not stale, its data must not count towards a quorum, and new data could end up in quarantine.
+            // Until this node knows that its disk is not stale, its data must not count towards a quorum, and
+            // new data could end up in quarantine.
             ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. }
                 if !is_serving || !self.gossip.has_compared_with(cx, from) =>
             {
@@ -33,7 +36,8 @@ impl Machines {
             }
             ReplicaMessage::Read { op, key } => ReplicaServer::on_read(cx, from, op, key, None),
             ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min } => {
-                // Earlier releases lack this setting and treat the message as a `Read`. Their recordings must replay with the same outputs.
+                // Earlier releases lack this setting and treat the message as a `Read`. Their recordings must
+                // replay with the same outputs.
                 let sends_digests = cx.env.config.digest_reply_bytes_min.is_some();
                 let bytes_min = sends_digests.then_some(digest_reply_bytes_min);
                 ReplicaServer::on_read(cx, from, op, key, bytes_min);
@@ -54,7 +58,8 @@ impl Machines {
             ReplicaMessage::Confirm { op, key, digest } => {
                 ReplicaServer::on_confirm(cx, from, op, key, digest);
             }
-            // The peer's reply would make this node's value look current, although it may have been deleted and reaped.
+            // The peer's reply would make this node's value look current, although it may have been deleted
+            // and reaped.
             ReplicaMessage::ReadReply { op, result: Ok(_) } | ReplicaMessage::DigestReply { op, .. }
                 if !self.gossip.has_compared_with(cx, from) && self.gets.contains(op) => {}
             ReplicaMessage::ReadReply { op, result } => self.on_read_reply(cx, from, op, result),

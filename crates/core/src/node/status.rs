@@ -29,7 +29,8 @@ impl<'a> Status<'a> {
         self.node.env.config.node
     }
 
-    /// Returns how often the wall clock has jumped, or the machine has been suspended, since the node started. After each increase, the node needs new [readings](crate::ClockReading) from all peers.
+    /// Returns how often the wall clock has jumped, or the machine has been suspended, since the node
+    /// started. After each increase, the node needs new [readings](crate::ClockReading) from all peers.
     pub fn clock_jumps(&self) -> u64 {
         self.node.env.clocks.jumps
     }
@@ -49,7 +50,8 @@ impl<'a> Status<'a> {
         &self.node.env.cluster
     }
 
-    /// Returns a hash of the cluster state. Nodes with the same digest agree on the members, the ring and the properties.
+    /// Returns a hash of the cluster state. Nodes with the same digest agree on the members, the ring and the
+    /// properties.
     pub fn cluster_digest(&self) -> ClusterDigest {
         self.node.env.cluster_digest
     }
@@ -59,7 +61,8 @@ impl<'a> Status<'a> {
         self.cluster().effective_props_of(bucket, &self.node.env.config.effective_props())
     }
 
-    /// Returns the properties that apply to `key`: its bucket's, or else its type's, or else the node's settings.
+    /// Returns the properties that apply to `key`: its bucket's, or else its type's, or else the node's
+    /// settings.
     pub fn effective_props_of_key(&self, key: &Key) -> EffectiveProps {
         self.cluster().effective_props(key, &self.node.env.config.effective_props())
     }
@@ -104,17 +107,20 @@ impl<'a> Status<'a> {
         self.node.env.peer_requests.purpose(op)
     }
 
-    /// Returns whether this node accepts client requests: it has [finished starting](Self::held_back), and is an active member.
+    /// Returns whether this node accepts client requests: it has [finished starting](Self::held_back), and is
+    /// an active member.
     pub fn serves(&self) -> bool {
         self.node.machines.gossip.serves(&self.node.env, &self.node.startup)
     }
 
-    /// Returns why this node is not ready to serve at `now`, or `None` if it is. A node can be ready without being an active member.
+    /// Returns why this node is not ready to serve at `now`, or `None` if it is. A node can be ready without
+    /// being an active member.
     pub fn held_back(&self, now: Instant) -> Option<NotReadyReason> {
         self.node.startup.not_ready_reason(&self.node.env, now)
     }
 
-    /// Returns the boot ID that the driver must send when it connects to a peer. It changes with each start of the node.
+    /// Returns the boot ID that the driver must send when it connects to a peer. It changes with each start
+    /// of the node.
     pub fn boot_id(&self) -> BootId {
         BootId { store: self.node.env.boot.store, life: self.node.env.boot.life() }
     }
@@ -130,7 +136,8 @@ impl<'a> Status<'a> {
         self.node.machines.requests_running()
     }
 
-    /// Returns the number of listings that this node coordinates. Its scans for other coordinators do not count.
+    /// Returns the number of listings that this node coordinates. Its scans for other coordinators do not
+    /// count.
     pub fn listings_running(&self) -> usize {
         self.node.machines.listings.running()
     }
@@ -140,7 +147,8 @@ impl<'a> Status<'a> {
         self.node.env.pending_storage.in_flight()
     }
 
-    /// Returns the time since which the store has neither applied nor synced an update, or `None` if no update is pending.
+    /// Returns the time since which the store has neither applied nor synced an update, or `None` if no
+    /// update is pending.
     pub fn storage_busy_since(&self) -> Option<Instant> {
         self.node.env.pending_storage.busy_since()
     }
@@ -160,7 +168,8 @@ impl<'a> Status<'a> {
         self.node.machines.failure_detector.down()
     }
 
-    /// Returns how many failure detector messages were malformed or about unknown nodes, since this node started.
+    /// Returns how many failure detector messages were malformed or about unknown nodes, since this node
+    /// started.
     pub fn swim_ignored(&self) -> IgnoredSwimMessages {
         self.node.machines.failure_detector.ignored()
     }
@@ -175,7 +184,8 @@ impl<'a> Status<'a> {
         self.node.env.background.status()
     }
 
-    /// Returns whether no anti-entropy exchange is running on this node, and it has nothing left to fetch from other homes.
+    /// Returns whether no anti-entropy exchange is running on this node, and it has nothing left to fetch
+    /// from other homes.
     pub fn anti_entropy_idle(&self) -> bool {
         self.node.machines.exchanges.is_idle()
     }
@@ -185,12 +195,14 @@ impl<'a> Status<'a> {
         self.node.machines.exchanges.schedule.fetches()
     }
 
-    /// Returns the number of keys that differed in the exchanges that this node has initiated since it started.
+    /// Returns the number of keys that differed in the exchanges that this node has initiated since it
+    /// started.
     pub fn keys_repaired(&self) -> u64 {
         self.node.machines.exchanges.keys_repaired
     }
 
-    /// Returns the number of records that this node has fetched and stored since it started, as a new home or after losing data.
+    /// Returns the number of records that this node has fetched and stored since it started, as a new home or
+    /// after losing data.
     pub fn records_fetched(&self) -> u64 {
         self.node.machines.exchanges.records_fetched
     }
@@ -200,7 +212,8 @@ impl<'a> Status<'a> {
         self.node.machines.handoff.open()
     }
 
-    /// Returns the number of records that this node has handed off to their homes and deleted since it started.
+    /// Returns the number of records that this node has handed off to their homes and deleted since it
+    /// started.
     pub fn records_given(&self) -> u64 {
         self.node.machines.handoff.records_given
     }
@@ -215,7 +228,8 @@ impl<'a> Status<'a> {
         self.node.machines.rebuilder.running()
     }
 
-    /// Returns the number of partitions of which this node is a home, but which it has not recovered since it lost its disk.
+    /// Returns the number of partitions of which this node is a home, but which it has not recovered since it
+    /// lost its disk.
     pub fn recovering(&self) -> usize {
         self.node.env.recovering.len()
     }

@@ -1,6 +1,7 @@
 //! Routes each storage completion to the operation that waits for it.
 //!
-//! An update completes in two steps. Once it is *applied*, reads see it, and a put can send its state to the replicas. Only once it is *durable* may it be acknowledged.
+//! An update completes in two steps. Once it is *applied*, reads see it, and a put can send its state to the
+//! replicas. Only once it is *durable* may it be acknowledged.
 
 use alloc::vec::Vec;
 
@@ -124,7 +125,8 @@ impl Machines {
         }
     }
 
-    /// Returns whether an operation in progress on this node could still send or store an older state of `key`.
+    /// Returns whether an operation in progress on this node could still send or store an older state of
+    /// `key`.
     fn is_in_use(&self, cx: &Cx, key: &Key) -> bool {
         self.gets.is_running(key)
             || self.puts.is_running(key)
@@ -143,7 +145,8 @@ impl Machines {
         names: Result<Vec<RecordSummary>, StorageError>,
     ) -> Vec<Key> {
         if names == Err(StorageError::Corrupt) && cx.storage_has_room() {
-            // These updates change nothing, but find the damaged record. It would block reaping forever, because nothing else reads it on a node that is not its home.
+            // These updates change nothing, but find the damaged record. It would block reaping forever,
+            // because nothing else reads it on a node that is not its home.
             for (key, _) in keys {
                 cx.apply(key.clone(), Update::Confirm, Waiter::Ignored);
             }
@@ -226,7 +229,8 @@ impl Machines {
             (Ok(Err(UpdateError::NotFound)), Waiter::PutHint { op, home }) => {
                 self.puts.on_record_missing(cx, op, home);
             }
-            // This includes a put whose new actor has no dots left (`UpdateError::Spent`). Another node can coordinate it, because that node has different actors.
+            // This includes a put whose new actor has no dots left (`UpdateError::Spent`). Another node can
+            // coordinate it, because that node has different actors.
             (Ok(Err(_)), waiter) => self.on_update_failed(cx, waiter, StorageError::Failed),
         }
     }
@@ -285,7 +289,8 @@ impl Machines {
     }
 }
 
-/// Panics, because the driver has violated the storage contract. If the node continued, it might acknowledge a write that is not stored.
+/// Panics, because the driver has violated the storage contract. If the node continued, it might acknowledge
+/// a write that is not stored.
 #[track_caller]
 fn unexpected(what: &str, waiter: Option<&Waiter>) {
     panic!("storage completion of a {what} that belongs to {waiter:?}");

@@ -87,7 +87,8 @@ impl Machines {
         [self.gets.oldest_ring(), self.puts.oldest_ring()].into_iter().flatten().min()
     }
 
-    /// Returns whether an unanswered put computed its quorum for a different N. A put keeps its quorum when it moves to a new ring, so it must finish before the cluster relies on the new N.
+    /// Returns whether an unanswered put computed its quorum for a different N. A put keeps its quorum when
+    /// it moves to a new ring, so it must finish before the cluster relies on the new N.
     fn has_put_of_other_n(&self, cx: &Cx) -> bool {
         let mut puts =
             self.puts.unanswered().chain(self.forwards.requests()).chain(self.gets.conditional_puts());

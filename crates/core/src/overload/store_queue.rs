@@ -1,6 +1,8 @@
-//! An estimate of how long a new request would wait for the store: the queue length times the recent time per request.
+//! An estimate of how long a new request would wait for the store: the queue length times the recent time per
+//! request.
 //!
-//! The age of the oldest request would be a worse signal. It rises only after too much has been admitted, and it would reject work during a brief stall of a disk that is about to catch up.
+//! The age of the oldest request would be a worse signal. It rises only after too much has been admitted, and
+//! it would reject work during a brief stall of a disk that is about to catch up.
 
 use alloc::collections::VecDeque;
 use core::time::Duration;
@@ -41,7 +43,8 @@ impl StoreQueue {
         else {
             return;
         };
-        // Cap a single step below the wait allowed for new work. That way a stall is soon forgotten, and a store with a high fixed cost per batch is allowed larger batches.
+        // Cap a single step below the wait allowed for new work. That way a stall is soon forgotten, and a
+        // store with a high fixed cost per batch is allowed larger batches.
         self.busy_time += now.since(arrival.max(self.last_completion)).min(wait_max / 8 * 3);
         self.last_completion = now;
         self.completions += 1;
@@ -51,7 +54,8 @@ impl StoreQueue {
         }
     }
 
-    /// Returns how many requests background work may add in one go, while keeping clients' wait near the limit for extra work.
+    /// Returns how many requests background work may add in one go, while keeping clients' wait near the
+    /// limit for extra work.
     pub fn room_for_background(&self) -> usize {
         let Some(wait_max) = self.wait_max else { return usize::MAX };
         let limit = wait_max / 16 * Work::Extra.sixteenths();
@@ -59,14 +63,16 @@ impl StoreQueue {
         usize::try_from(length_max).unwrap_or(usize::MAX).saturating_sub(self.arrivals.len())
     }
 
-    /// Always admits a few requests, however slow the store is, and also a burst that a single batch might absorb.
+    /// Always admits a few requests, however slow the store is, and also a burst that a single batch might
+    /// absorb.
     #[inline]
     pub fn admits(&self, now: Instant, work: Work) -> bool {
         let length = self.arrivals.len();
         let Some(wait_max) = self.wait_max.filter(|_| length > work.sixteenths() as usize) else {
             return true;
         };
-        // A queue that was empty a moment ago may hold just one batch of background work, which must not get a client's request rejected.
+        // A queue that was empty a moment ago may hold just one batch of background work, which must not get
+        // a client's request rejected.
         let is_fresh = work == Work::New && now.since(self.empty_at) < wait_max;
         let limit = wait_max / 16 * if is_fresh { 12 } else { work.sixteenths() };
         now.since(self.arrivals[0]) < limit / 2
@@ -84,7 +90,8 @@ mod tests {
         Instant(ms * 1_000_000)
     }
 
-    /// For a minute, offers a request every `gap_ms` to a store that completes up to `batch` requests every `step_ms`. Returns the number of completions and the longest wait in the last 30 seconds.
+    /// For a minute, offers a request every `gap_ms` to a store that completes up to `batch` requests every
+    /// `step_ms`. Returns the number of completions and the longest wait in the last 30 seconds.
     fn offer(gap_ms: u64, batch: usize, step_ms: u64) -> (u64, Duration) {
         let mut queue = StoreQueue::new(Some(WAIT_MAX));
         let mut served = 0;

@@ -11,7 +11,8 @@ use crate::id::NodeId;
 ///
 /// The methods must depend only on `self` and their arguments, so that a seed determines its run.
 pub trait StatefulReadPolicy: Send + Sync {
-    /// Returns the reads that a get issues, preferred homes first. Omitted homes are asked when the quorum needs them, or after the replica timeout. Duplicates and nodes that are not homes are ignored.
+    /// Returns the reads that a get issues, preferred homes first. Omitted homes are asked when the quorum
+    /// needs them, or after the replica timeout. Duplicates and nodes that are not homes are ignored.
     fn plan(&mut self, get: &ReadChoice<'_>) -> Vec<PlannedRead>;
 
     /// Called when this node sends a read to a replica, which can be the node itself or a fallback.
@@ -20,7 +21,8 @@ pub trait StatefulReadPolicy: Send + Sync {
     /// Called exactly once for each call of [`on_request`](Self::on_request).
     fn on_reply(&mut self, _reply: &ReplicaReply) {}
 
-    /// Returns whether a get should repair the stale replicas that it found. A get that needs all homes repairs them without calling this.
+    /// Returns whether a get should repair the stale replicas that it found. A get that needs all homes
+    /// repairs them without calling this.
     fn repairs(&mut self, _get: &RepairChoice<'_>) -> bool {
         true
     }
@@ -83,7 +85,8 @@ pub enum ReadOutcome {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ReplicaLoad {
-    /// The number of requests waiting for its disk. Reads queue only on a disk that serves one request at a time.
+    /// The number of requests waiting for its disk. Reads queue only on a disk that serves one request at a
+    /// time.
     pub queue: u32,
     /// The disk's service time for the latest read, excluding the wait in the queue.
     pub service_time: Duration,

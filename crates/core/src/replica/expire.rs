@@ -1,6 +1,9 @@
-//! Frees the space of expired values, by replacing them with [their tombstones](crate::version::Siblings::expired).
+//! Frees the space of expired values, by replacing them with [their
+//! tombstones](crate::version::Siblings::expired).
 //!
-//! Each node does this for its own records, without any messages. Reads do not depend on it, because they check the expiry themselves. The tombstones are then [reaped](super::reap) like any others. The same scan releases tombstones whose retention is over.
+//! Each node does this for its own records, without any messages. Reads do not depend on it, because they
+//! check the expiry themselves. The tombstones are then [reaped](super::reap) like any others. The same scan
+//! releases tombstones whose retention is over.
 
 use crate::cx::Cx;
 use crate::deadlines::Timer;

@@ -1,6 +1,8 @@
 //! Property tests for buckets that show one value, and for last-write-wins.
 //!
-//! They run random histories on a few stores, and check that a store never shows a write if it also has a later write whose client had read it. This must hold whatever the clocks say, and however late a second node coordinates a forwarded write.
+//! They run random histories on a few stores, and check that a store never shows a write if it also has a
+//! later write whose client had read it. This must hold whatever the clocks say, and however late a second
+//! node coordinates a forwarded write.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -21,7 +23,8 @@ const STORES: usize = 3;
 enum Step {
     /// The client reads from store `at`.
     Read { client: usize, at: usize },
-    /// The client writes to store `at` with the context of its last read. The clock of the receiving node reads `clock`.
+    /// The client writes to store `at` with the context of its last read. The clock of the receiving node
+    /// reads `clock`.
     Put { client: usize, at: usize, clock: u8, is_forwarded: bool },
     /// A forwarded write is coordinated once more, by store `at`.
     RepeatForwarded { write: usize, at: usize },
@@ -129,7 +132,8 @@ impl World {
         self.apply(at, [write.request].into(), &update)
     }
 
-    /// Applies an update to store `at`. Returns whether the property holds: no write that the store shows had been seen by the client of another write that the store had or `received`.
+    /// Applies an update to store `at`. Returns whether the property holds: no write that the store shows had
+    /// been seen by the client of another write that the store had or `received`.
     fn apply(&mut self, at: usize, mut received: BTreeSet<RequestId>, update: &Update) -> bool {
         received.extend(requests(&self.records[at].siblings));
         let (record, change) = update.apply(Some(&self.records[at])).expect("the update is valid");
@@ -153,7 +157,8 @@ cartwheel_laws::laws! {
     }
 }
 
-/// The client has read nothing, and the node's clock is behind. The write still counts as later than the stored versions.
+/// The client has read nothing, and the node's clock is behind. The write still counts as later than the
+/// stored versions.
 #[test]
 fn a_write_that_was_not_forwarded_replaces_all_versions_whatever_the_clock() {
     let (records, clients) = Default::default();

@@ -1,6 +1,7 @@
 //! Property tests of the rules that protect acknowledged writes.
 //!
-//! They run random histories on a few stores, with fresh and stale contexts, merges, crashes that lose unsynced data, lost keys and lost disks, and compare the result with the ground truth.
+//! They run random histories on a few stores, with fresh and stale contexts, merges, crashes that lose
+//! unsynced data, lost keys and lost disks, and compare the result with the ground truth.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -244,8 +245,8 @@ let b = world.state(1);
         world.known_writes(&a).union(&world.known_writes(&b)).all(|request| known.contains(request))
     }
 
-    /// Pruning can bring back a version that the client had read. It never adds a write to a context, so it loses
-    /// nothing.
+    /// Pruning can bring back a version that the client had read. It never adds a write to a context, so it
+    /// loses nothing.
     fn pruning_adds_no_writes_to_a_context(steps: Vec<Step>, past_entries_max: u8) -> bool {
         let world = World::run_pruning(&steps, u32::from(past_entries_max % 4));
         (0..STORES).all(|at| {
@@ -323,9 +324,12 @@ let flaw = None;
             && merged.versions().len() <= 1 + expected
     }
 
-    /// Last-write-wins is also commutative, associative and idempotent. It differs in that it ignores causality.
+    /// Last-write-wins is also commutative, associative and idempotent. It differs in that it ignores
+    /// causality.
     ///
-    /// A causal history cannot contain later dots of its own actor. So if a version wins against one that covers such a dot, the length of the final winner's history depends on the order of the merges. The winner itself does not.
+    /// A causal history cannot contain later dots of its own actor. So if a version wins against one that
+    /// covers such a dot, the length of the final winner's history depends on the order of the merges. The
+    /// winner itself does not.
     fn last_write_wins_is_a_semilattice(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         let [a, b, c] = [0, 1, 2].map(|at| world.state(at));

@@ -1,6 +1,8 @@
-//! Ownership handoff: a node moves the records of keys of which it is not a home to their homes. For hinted handoff, see `hint_delivery.rs`.
+//! Ownership handoff: a node moves the records of keys of which it is not a home to their homes. For hinted
+//! handoff, see `hint_delivery.rs`.
 //!
-//! A node can have such records because the ring has changed, another commit superseded a ring change, or a coordinator used an old ring. The procedure is always the same:
+//! A node can have such records because the ring has changed, another commit superseded a ring change, or a
+//! coordinator used an old ring. The procedure is always the same:
 //!
 //! 1. Ask every home of the key, old or new, whether it has durably stored exactly this state.
 //! 2. Send the state to those that have not.
@@ -8,7 +10,8 @@
 //!
 //! A deleted record is finished, so the store itself tracks the progress, even across a crash.
 //!
-//! New homes do not wait for handoff. They fetch the records that they need through [`anti_entropy`](crate::anti_entropy).
+//! New homes do not wait for handoff. They fetch the records that they need through
+//! [`anti_entropy`](crate::anti_entropy).
 
 mod planted_bugs;
 #[cfg(test)]
@@ -79,7 +82,8 @@ struct RecordTransfer {
 }
 
 impl OwnershipHandoff {
-    /// Schedules a check of all partitions. After a start or a ring change, any record may belong to other nodes.
+    /// Schedules a check of all partitions. After a start or a ring change, any record may belong to other
+    /// nodes.
     pub fn check_all(&mut self, cx: &mut Cx) {
         self.partition_list = PartitionList::Outdated;
         self.schedule_pass(cx);
@@ -120,12 +124,13 @@ impl OwnershipHandoff {
             + usize::from(self.partition_list != PartitionList::Current)
     }
 
-    /// Starts the next pass, or continues a throttled one. If a pass is still waiting for replies, it has timed out
-    /// and is repeated.
+    /// Starts the next pass, or continues a throttled one. If a pass is still waiting for replies, it has
+    /// timed out and is repeated.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         self.timer = None;
         if cx.env.cluster.is_gone(cx.me()) {
-            // The other nodes ignore a former member, because its records may predate deletes that have since been reaped. It still has records if it was removed as dead, or started on a stale disk.
+            // The other nodes ignore a former member, because its records may predate deletes that have since
+            // been reaped. It still has records if it was removed as dead, or started on a stale disk.
             cx.env.peer_requests.end_all(Requester::Handoff);
             *self = Self { records_given: self.records_given, ..Self::default() };
             return;
@@ -170,7 +175,8 @@ impl OwnershipHandoff {
         Some(pass)
     }
 
-    /// Returns the partitions of other nodes for which the store has pending updates. It may answer a scan before it applies them, and so overlook a new record.
+    /// Returns the partitions of other nodes for which the store has pending updates. It may answer a scan
+    /// before it applies them, and so overlook a new record.
     fn foreign_partitions_in_update(cx: &Cx) -> BTreeSet<Partition> {
         let me = cx.me();
         let n = cx.n();
@@ -263,7 +269,8 @@ impl OwnershipHandoff {
         self.finish_page_if_done(cx);
     }
 
-    /// Deletes a record whose state all homes have durably stored. If the ring has changed since they were asked, the key may have different homes, and the record stays.
+    /// Deletes a record whose state all homes have durably stored. If the ring has changed since they were
+    /// asked, the key may have different homes, and the record stays.
     fn drop_record(&mut self, cx: &mut Cx, key: &Key) {
         let Some(pass) = &mut self.pass else { return };
         let Some(transfer) = pass.records.remove(key) else { return };
@@ -284,7 +291,8 @@ impl OwnershipHandoff {
         self.finish_deletion(cx, true);
     }
 
-    /// Schedules another check of a record that the store did not delete, because it has changed or has hints.
+    /// Schedules another check of a record that the store did not delete, because it has changed or has
+    /// hints.
     pub fn on_kept(&mut self, cx: &mut Cx, key: &Key) {
         let partition = cx.env.cluster.ring.partition(key.token());
         self.finish_deletion(cx, false);
@@ -295,7 +303,8 @@ impl OwnershipHandoff {
     pub fn finish_deletion(&mut self, cx: &mut Cx, is_gone: bool) {
         let Some(pass) = &mut self.pass else { return };
         pass.is_incomplete |= !is_gone;
-        // The deletion may belong to an abandoned pass. It must not end the current one while that is waiting for its next page.
+        // The deletion may belong to an abandoned pass. It must not end the current one while that is waiting
+        // for its next page.
         if pass.deletions_in_flight > 0 {
             pass.deletions_in_flight -= 1;
             self.finish_page_if_done(cx);
@@ -356,10 +365,7 @@ impl OwnershipHandoff {
         let Some(pass) = &self.pass else { return };
         for transfer in ends(pass.records.values()) {
             assert!(!transfer.unconfirmed.is_empty(), "handoff keeps a record that all homes have confirmed");
-            assert!(
-                !transfer.unconfirmed.contains(&node.env.config.node),
-                "a home hands off its own record"
-            );
+            assert!(!transfer.unconfirmed.contains(&node.env.config.node), "a home hands off its own record");
         }
     }
 }

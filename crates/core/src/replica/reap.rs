@@ -6,15 +6,22 @@
 //! - Otherwise, it stores nothing for the key.
 //! - It has no request for the key in progress.
 //!
-//! All members must agree twice. Each round has a [fence](crate::membership::Cluster::fence) that is higher than any that a member had in the previous round. A member saves that fence before it [answers](member), and from then on [rejects](WriteBarrier) writes of these keys with a lower one. So a write that was in flight during the first round, and may be older than the tombstone, is accepted nowhere after the second.
+//! All members must agree twice. Each round has a [fence](crate::membership::Cluster::fence) that is higher
+//! than any that a member had in the previous round. A member saves that fence before it [answers](member),
+//! and from then on [rejects](WriteBarrier) writes of these keys with a lower one. So a write that was in
+//! flight during the first round, and may be older than the tombstone, is accepted nowhere after the second.
 //!
-//! Then each home deletes the tombstone, unless the state has changed. A node that is down cannot agree, so nothing is reaped while a member is down. Time only decides when the first home tries ([`Config::reap_after`](crate::Config)), never whether it is safe.
+//! Then each home deletes the tombstone, unless the state has changed. A node that is down cannot agree, so
+//! nothing is reaped while a member is down. Time only decides when the first home tries
+//! ([`Config::reap_after`](crate::Config)), never whether it is safe.
 //!
 //! With [retention], the members agree three times, the tombstone waits, and they agree three more times.
 //!
-//! Before a tombstone is deleted, the cluster state records the fence under which that was agreed. Nodes use it to recognize which stale disks may contain reaped values.
+//! Before a tombstone is deleted, the cluster state records the fence under which that was agreed. Nodes use
+//! it to recognize which stale disks may contain reaped values.
 //!
-//! If a home misses the request to delete its tombstone, anti-entropy spreads the tombstone again, and it is reaped again.
+//! If a home misses the request to delete its tombstone, anti-entropy spreads the tombstone again, and it is
+//! reaped again.
 
 mod barrier;
 mod member;
@@ -51,9 +58,11 @@ pub const REAP_BATCH_MAX: usize = 64;
 pub struct ReapLimits {
     /// The number of keys in a round or a page, at most [`REAP_BATCH_MAX`].
     pub batch_max: u32,
-    /// The number of queued tombstones at which the scan pauses. Each waits for [`Config::reap_after`](crate::Config) several times, so this limits how many a node reaps per second.
+    /// The number of queued tombstones at which the scan pauses. Each waits for
+    /// [`Config::reap_after`](crate::Config) several times, so this limits how many a node reaps per second.
     pub candidates_max: u32,
-    /// The number of pending deletions and retention timestamps at which a node pauses its scan and its answers. So the slowest disk sets the pace of all reapers.
+    /// The number of pending deletions and retention timestamps at which a node pauses its scan and its
+    /// answers. So the slowest disk sets the pace of all reapers.
     pub waiting_drops_max: u32,
 }
 
@@ -67,17 +76,20 @@ impl Default for ReapLimits {
 pub(crate) struct Reaper {
     /// The tombstones that wait for their next round, earliest first.
     candidates: VecDeque<Candidate>,
-    /// The keys in `candidates` and in `round`. A newer tombstone of such a key waits until a member has rejected the older one.
+    /// The keys in `candidates` and in `round`. A newer tombstone of such a key waits until a member has
+    /// rejected the older one.
     known: BTreeSet<Key>,
     round: Option<Round>,
-    /// The cursor of the scan for tombstones: the key after which its next page starts. `None` if the last scan has finished.
+    /// The cursor of the scan for tombstones: the key after which its next page starts. `None` if the last
+    /// scan has finished.
     scan: Option<Option<Key>>,
     /// Whether the store is reading a page of tombstones.
     is_reading: bool,
     budget: Budget,
     /// The latest question from each reaper, including this one, until this node can read its keys.
     questions: BTreeMap<NodeId, Question>,
-    /// The tombstones that each home has to delete, once this node has saved the fence under which they are reaped.
+    /// The tombstones that each home has to delete, once this node has saved the fence under which they are
+    /// reaped.
     drops: BTreeMap<NodeId, Vec<(Key, Digest)>>,
     /// The deletions and retention timestamps that wait until the store has room for them.
     updates: VecDeque<(Key, Update, Waiter)>,
@@ -126,7 +138,8 @@ struct Round {
     asked_at: Instant,
 }
 
-/// What must stay the same for the replies of a round to count. Otherwise keys have different homes, or a member has reverted to a stale disk since it replied.
+/// What must stay the same for the replies of a round to count. Otherwise keys have different homes, or a
+/// member has reverted to a stale disk since it replied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Premises {
     ring: RingVersion,
@@ -146,7 +159,8 @@ impl Reaper {
         }
     }
 
-    /// Resends an overdue question, and starts the next scan for tombstones. A round has no timeout, because a slow disk would exceed it every time.
+    /// Resends an overdue question, and starts the next scan for tombstones. A round has no timeout, because
+    /// a slow disk would exceed it every time.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         Self::schedule_scan(cx);
         let is_overdue = |round: &mut Round| cx.time().since(round.asked_at) >= cx.env.config.request_timeout;
@@ -167,7 +181,8 @@ impl Reaper {
         self.proceed(cx);
     }
 
-    /// Starts a round for the tombstones that are due, and reads the next page of tombstones, as far as the background budget allows. Rounds come first, because only they reduce the number of tombstones.
+    /// Starts a round for the tombstones that are due, and reads the next page of tombstones, as far as the
+    /// background budget allows. Rounds come first, because only they reduce the number of tombstones.
     fn proceed(&mut self, cx: &mut Cx) {
         if !self.store_keeps_up(cx) {
             return;
@@ -185,7 +200,9 @@ impl Reaper {
         }
     }
 
-    /// Returns whether the background budget allows a round or a page now. If not, the reaper continues later. The tombstones are charged afterwards, so that scans that find none leave the budget to other work.
+    /// Returns whether the background budget allows a round or a page now. If not, the reaper continues
+    /// later. The tombstones are charged afterwards, so that scans that find none leave the budget to other
+    /// work.
     fn take_budget(&mut self, cx: &mut Cx) -> bool {
         match self.budget {
             Budget::Awaited => return false,
@@ -245,7 +262,8 @@ impl Reaper {
             && !cx.env.may_have_unknown_peers()
     }
 
-    /// Starts a round. The fence is raised only if it has not been since some candidate's previous round, so about once per `reap_after`, however many nodes reap.
+    /// Starts a round. The fence is raised only if it has not been since some candidate's previous round, so
+    /// about once per `reap_after`, however many nodes reap.
     fn start_round(&mut self, cx: &mut Cx) {
         let now = cx.time();
         let due = self.candidates.partition_point(|candidate| candidate.due <= now);
@@ -287,7 +305,8 @@ impl Reaper {
         round.candidates.into_iter().for_each(|candidate| self.enqueue(candidate));
     }
 
-    /// Handles the reply of `from`, which has this `fence` and agrees to reap `keys`. The other tombstones of the round start over when a scan finds them again.
+    /// Handles the reply of `from`, which has this `fence` and agrees to reap `keys`. The other tombstones of
+    /// the round start over when a scan finds them again.
     pub fn on_agree(&mut self, cx: &mut Cx, from: NodeId, op: OpId, keys: &[Key], fence: u64) {
         let Some(round) = self.round.as_mut().filter(|round| round.op == op) else { return };
         if fence < round.fence || !round.unanswered.remove(&from) {
@@ -309,7 +328,8 @@ impl Reaper {
         self.proceed(cx);
     }
 
-    /// Advances each tombstone of a completed round: to another round, to a retention timestamp, or to its deletion.
+    /// Advances each tombstone of a completed round: to another round, to a retention timestamp, or to its
+    /// deletion.
     fn apply_agreement(&mut self, cx: &Cx, round: Round) {
         let reap_after = cx.env.config.reap_after.unwrap_or_default();
         let retention = retention::in_force(cx);
@@ -334,7 +354,8 @@ impl Reaper {
         }
     }
 
-    /// Queues the deletion of a tombstone. No disk with a fence above `fence` may have an older version of its key.
+    /// Queues the deletion of a tombstone. No disk with a fence above `fence` may have an older version of
+    /// its key.
     fn drop_on_all_homes(&mut self, cx: &Cx, key: &Key, digest: Digest, fence: u64) {
         if !planted_bugs::skips_members(cx) {
             self.fence_to_announce = self.fence_to_announce.max(Some(fence));

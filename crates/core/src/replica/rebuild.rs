@@ -1,11 +1,15 @@
 //! Rebuilds damaged records: a record that fails its checksum is replaced with the state of the other homes.
 //!
-//! Until then, the store neither reads nor changes the record, and this replica does not count towards quorums for the key. The record may have contained an acknowledged write that only one other home has, so this node asks *all* other homes, not just a quorum. There are two exceptions:
+//! Until then, the store neither reads nor changes the record, and this replica does not count towards
+//! quorums for the key. The record may have contained an acknowledged write that only one other home has, so
+//! this node asks *all* other homes, not just a quorum. There are two exceptions:
 //!
 //! - It does not wait for a home that has left the cluster or was removed.
-//! - Once all others have replied, it does not wait for a home whose own record is damaged, or that has been recovering for a long time. Two such homes would otherwise wait for each other.
+//! - Once all others have replied, it does not wait for a home whose own record is damaged, or that has been
+//!   recovering for a long time. Two such homes would otherwise wait for each other.
 //!
-//! If this node is not a home of the key, it was only a fallback, and deletes the damaged record. If the key has no other home, the record is left for an operator to deal with.
+//! If this node is not a home of the key, it was only a fallback, and deletes the damaged record. If the key
+//! has no other home, the record is left for an operator to deal with.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -42,7 +46,8 @@ struct Rebuild {
     merged: Siblings,
     /// The other homes that have not sent their state yet.
     missing: BTreeSet<NodeId>,
-    /// The homes in `missing` that this node does not wait for, because their own record is damaged, or they have been recovering for a long time.
+    /// The homes in `missing` that this node does not wait for, because their own record is damaged, or they
+    /// have been recovering for a long time.
     excused: BTreeSet<NodeId>,
     voteless_replies: BTreeMap<NodeId, u32>,
     /// Whether at least one home has sent its state, even an empty one.
@@ -129,7 +134,8 @@ impl RecordRebuilder {
         }
     }
 
-    /// Restarts the rebuild if the ring has changed, and otherwise stops waiting for homes that have left the cluster.
+    /// Restarts the rebuild if the ring has changed, and otherwise stops waiting for homes that have left the
+    /// cluster.
     fn update_homes(&mut self, cx: &mut Cx, key: &Key) {
         let Some(rebuild) = self.records.get_mut(key) else { return };
         if rebuild.ring == cx.env.cluster.ring.version() {
@@ -177,7 +183,8 @@ impl RecordRebuilder {
         cx.event(Event::RecordMended { key });
     }
 
-    /// Abandons a rebuild whose record the store did not write. The damage is detected again at the next access.
+    /// Abandons a rebuild whose record the store did not write. The damage is detected again at the next
+    /// access.
     pub fn on_failed(&mut self, key: &Key) {
         self.records.remove(key);
     }

@@ -1,6 +1,7 @@
 //! The record: everything that a store keeps for one key.
 //!
-//! The core never reads a record to modify it and write it back. Instead it sends an [`Update`] to the store, which calls [`Update::apply`] on the stored record and writes the result.
+//! The core never reads a record to modify it and write it back. Instead it sends an [`Update`] to the store,
+//! which calls [`Update::apply`] on the stored record and writes the result.
 
 mod coordinate;
 mod limits;
@@ -30,9 +31,11 @@ use crate::version::{Context, Digest, Dot, Expiry, Policy, Siblings, Value, Vers
 pub struct Record {
     /// The state of the key. This is the only part that the node sends to other nodes.
     pub siblings: Siblings,
-    /// The last dot that *this store* issued for the key, from which it continues counting. `None` if a merge created the record.
+    /// The last dot that *this store* issued for the key, from which it continues counting. `None` if a merge
+    /// created the record.
     pub last_dot: Option<Dot>,
-    /// The latest retention timestamp since `last_dot` was issued. It is only [valid](Self::is_stamped) while the state is unchanged.
+    /// The latest retention timestamp since `last_dot` was issued. It is only [valid](Self::is_stamped) while
+    /// the state is unchanged.
     pub stamp: Option<Stamp>,
     /// The homes that still lack the state of this record, sorted and without duplicates.
     pub hints: Vec<NodeId>,
@@ -41,7 +44,8 @@ pub struct Record {
 /// A client's write, which the coordinator sends to its store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Write {
-    /// The ID of the client's request. If the record already has a version with this ID and the same value, no second one is created.
+    /// The ID of the client's request. If the record already has a version with this ID and the same value,
+    /// no second one is created.
     pub request: RequestId,
     /// The versions that the client had read, which the write replaces.
     pub context: Context,
@@ -62,7 +66,8 @@ impl Write {
         }
     }
 
-    /// Returns the dot of this write if it has already been applied: `state` contains its version, or covers `earlier_dot`. If a numbered attempt of it has been replaced, returns the dot of the replacement.
+    /// Returns the dot of this write if it has already been applied: `state` contains its version, or covers
+    /// `earlier_dot`. If a numbered attempt of it has been replaced, returns the dot of the replacement.
     pub(crate) fn dot_in(&self, state: &Siblings, earlier_dot: Option<Dot>) -> Option<Dot> {
         let is_own = |version: &&Version| {
             version.request == self.request
@@ -81,7 +86,9 @@ impl Write {
     }
 }
 
-/// Combines a request ID with the value that it writes. Clients choose the IDs, and if one is reused for a different value, the second write must not be mistaken for a retry. A data type does not show which operation produced it, so there only the ID counts.
+/// Combines a request ID with the value that it writes. Clients choose the IDs, and if one is reused for a
+/// different value, the second write must not be mistaken for a retry. A data type does not show which
+/// operation produced it, so there only the ID counts.
 pub(crate) fn identity(request: RequestId, value: Option<&Value>) -> RequestId {
     let content = match value {
         Some(Value::Data(data)) => xxh3_128(data),
@@ -98,7 +105,8 @@ pub enum WriteContent {
     Value(Value),
     /// An operation on the stored data type.
     ///
-    /// The operation has its own context, which limits what it removes, but does not decide which versions are replaced. The new version replaces those to which the operation was applied.
+    /// The operation has its own context, which limits what it removes, but does not decide which versions
+    /// are replaced. The new version replaces those to which the operation was applied.
     Changed(Arc<Mutation>),
 }
 
@@ -120,7 +128,8 @@ impl From<Value> for WriteContent {
     }
 }
 
-/// Hashes [`WriteContent::Value`] exactly like the bare value, so that traces have the same digests in all releases.
+/// Hashes [`WriteContent::Value`] exactly like the bare value, so that traces have the same digests in all
+/// releases.
 impl Hash for WriteContent {
     fn hash<H: Hasher>(&self, state: &mut H) {
         // `Value` uses the discriminants 0 to 2.
@@ -158,7 +167,8 @@ impl Record {
         self.hints.binary_search(&home).is_ok()
     }
 
-    /// Deletes the hint for `home` if the state that it has durably stored is still that of this record. Apart from a redirection, this is the only place that deletes a single hint.
+    /// Deletes the hint for `home` if the state that it has durably stored is still that of this record.
+    /// Apart from a redirection, this is the only place that deletes a single hint.
     fn delete_hint(&mut self, home: NodeId, delivered: Digest) {
         if self.siblings.digest() == delivered {
             self.hints.retain(|&hint| hint != home);

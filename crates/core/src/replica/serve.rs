@@ -11,7 +11,8 @@ use crate::pending_storage::Waiter;
 use crate::storage::StorageError;
 use crate::version::{Digest, Siblings};
 
-/// The handlers for a replica's requests. They need no state, because each pending storage request carries what its reply needs.
+/// The handlers for a replica's requests. They need no state, because each pending storage request carries
+/// what its reply needs.
 #[derive(Debug)]
 pub(crate) struct ReplicaServer;
 
@@ -26,7 +27,8 @@ impl ReplicaServer {
         }
     }
 
-    /// Replies with the state that the store has read, or only with its digest if it is large and the request allows that.
+    /// Replies with the state that the store has read, or only with its digest if it is large and the request
+    /// allows that.
     pub fn on_read_done(
         cx: &mut Cx,
         from: NodeId,
@@ -45,7 +47,8 @@ impl ReplicaServer {
         }
     }
 
-    /// Turns an empty result into an error while this node is recovering the key's partition, because it cannot know whether the key exists.
+    /// Turns an empty result into an error while this node is recovering the key's partition, because it
+    /// cannot know whether the key exists.
     pub fn unless_recovering(
         cx: &Cx,
         key: &Key,
@@ -60,7 +63,8 @@ impl ReplicaServer {
         }
     }
 
-    /// Confirms that this node stores exactly the state with this `digest`. The reply waits until that state is durable.
+    /// Confirms that this node stores exactly the state with this `digest`. The reply waits until that state
+    /// is durable.
     pub fn on_confirm(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest: Digest) {
         if cx.storage_has_room() {
             cx.apply(key, Update::Confirm, Waiter::Confirm { from, op, digest });
@@ -69,7 +73,8 @@ impl ReplicaServer {
         }
     }
 
-    /// Rejects a write that may be older than a reaped tombstone of its key. Returns `true` if it was rejected.
+    /// Rejects a write that may be older than a reaped tombstone of its key. Returns `true` if it was
+    /// rejected.
     pub fn is_fenced(cx: &mut Cx, from: NodeId, op: OpId, key: &Key, fence: u64) -> bool {
         let own = cx.env.cluster.fence;
         let is_unfenced = fence == UNFENCED;
@@ -81,7 +86,8 @@ impl ReplicaServer {
         is_refused
     }
 
-    /// Merges `siblings` into the local record, with a hint if this node stands in for `hint_home`. The reply waits until that is durable.
+    /// Merges `siblings` into the local record, with a hint if this node stands in for `hint_home`. The reply
+    /// waits until that is durable.
     pub fn on_write(
         cx: &mut Cx,
         from: NodeId,

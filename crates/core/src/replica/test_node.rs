@@ -1,4 +1,5 @@
-//! A node for unit tests of a single state machine. The test acts as the disk, the peers and the clock, and checks what the state machine requests.
+//! A node for unit tests of a single state machine. The test acts as the disk, the peers and the clock, and
+//! checks what the state machine requests.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,8 +21,8 @@ use crate::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector
 pub(crate) const ME: NodeId = NodeId(1);
 const PARTITIONS: u32 = 64;
 
-/// The environment of node n1 in a cluster of five members, which all know the current ring. Each key has three
-/// homes, and n1 is a home of some keys.
+/// The environment of node n1 in a cluster of five members, which all know the current ring. Each key has
+/// three homes, and n1 is a home of some keys.
 pub(crate) struct TestNode {
     pub env: Env,
     pub startup: Startup,

@@ -2,13 +2,20 @@
 //!
 //! A membership change starts from the current homes:
 //!
-//! 1. *Keep and fill.* Homes that are still eligible stay. Each empty slot goes to the node that lacks the largest fraction of its share.
+//! 1. *Keep and fill.* Homes that are still eligible stay. Each empty slot goes to the node that lacks the
+//!    largest fraction of its share.
 //! 2. *Level.* Nodes with too few partitions take slots from nodes with too many, one at a time.
-//! 3. *Order.* Each node becomes the first home of roughly its share of the partitions. The first home coordinates requests, and buckets with a smaller N use only the first homes. A partition that keeps its homes keeps their order.
+//! 3. *Order.* Each node becomes the first home of roughly its share of the partitions. The first home
+//!    coordinates requests, and buckets with a smaller N use only the first homes. A partition that keeps its
+//!    homes keeps their order.
 //!
-//! The homes of a partition are distinct nodes in as many zones as possible, and so is every prefix of them. Nothing moves if it is already balanced. The tests check this on random histories. They also show how far nodes deviate from their shares and how many replicas move, which is measured rather than proved.
+//! The homes of a partition are distinct nodes in as many zones as possible, and so is every prefix of them.
+//! Nothing moves if it is already balanced. The tests check this on random histories. They also show how far
+//! nodes deviate from their shares and how many replicas move, which is measured rather than proved.
 //!
-//! The result is part of the ring, and no other node recomputes it, so a later release may choose different homes. If nodes of two releases both plan the change after a member has gone, they create two rings with the same epoch. All nodes then settle on one of them, as after two concurrent commits.
+//! The result is part of the ring, and no other node recomputes it, so a later release may choose different
+//! homes. If nodes of two releases both plan the change after a member has gone, they create two rings with
+//! the same epoch. All nodes then settle on one of them, as after two concurrent commits.
 
 #[cfg(test)]
 mod tests;
@@ -31,13 +38,16 @@ pub struct Claimant {
     pub zone: u64,
 }
 
-/// Returns the homes of all partitions, concatenated in partition order. Each partition gets `n` homes, but at least one, and no more than there are claimants. In very large rings it gets fewer (see [`HOMES_MAX`]).
+/// Returns the homes of all partitions, concatenated in partition order. Each partition gets `n` homes, but
+/// at least one, and no more than there are claimants. In very large rings it gets fewer (see [`HOMES_MAX`]).
 ///
-/// `before` has the current homes in the same form, possibly with a different number per partition, and is empty for a new ring. The order of `claimants` does not matter.
+/// `before` has the current homes in the same form, possibly with a different number per partition, and is
+/// empty for a new ring. The order of `claimants` does not matter.
 ///
 /// # Panics
 ///
-/// Panics if there are no claimants, if one is listed twice, if `partitions` is not a power of two, or if `before` is from a ring with a different number of partitions.
+/// Panics if there are no claimants, if one is listed twice, if `partitions` is not a power of two, or if
+/// `before` is from a ring with a different number of partitions.
 #[doc(hidden)]
 pub fn claim_homes(before: &[NodeId], claimants: &[Claimant], partitions: u32, n: u8) -> Vec<NodeId> {
     claim_with(before, claimants, partitions, n, None)
@@ -66,7 +76,8 @@ pub(crate) fn claim_with(
     let n = usize::from(n.max(1)).min(PREFERENCE_LIST_MAX).min(claimants.len()).min(HOMES_MAX / partitions);
     let mut assignment = Assignment { flaw, ..Assignment::new(&claimants, partitions, n) };
     let is_complete = assignment.keep_and_fill(&before);
-    // Shares are rounded, so a claimant may be entitled to one more partition than before. That is not worth a move.
+    // Shares are rounded, so a claimant may be entitled to one more partition than before. That is not worth
+    // a move.
     if !is_complete || assignment.missing.iter().any(|missing| missing.abs() > 1) {
         assignment.level();
     }
@@ -100,7 +111,8 @@ impl<'a> Assignment<'a> {
         Self { nodes, n, zones_min, homes: alloc::vec![Vec::new(); partitions], shares, missing, flaw: None }
     }
 
-    /// Returns whether `node` can become a home of `partition` in place of `leaving`. It must not be one already, and enough slots must remain empty for the zones that are still needed.
+    /// Returns whether `node` can become a home of `partition` in place of `leaving`. It must not be one
+    /// already, and enough slots must remain empty for the zones that are still needed.
     fn can_join(&self, partition: usize, leaving: Option<usize>, node: usize) -> bool {
         let homes = &self.homes[partition];
         if self.flaw == Some(Flaw::ClaimIgnoresWrap) && partition + self.n > self.homes.len() {
@@ -118,7 +130,8 @@ impl<'a> Assignment<'a> {
         !homes.contains(&node) && zones + empty >= self.zones_min
     }
 
-    /// Keeps the homes of `before` in their slots, and fills the empty slots. Returns `true` if none were empty.
+    /// Keeps the homes of `before` in their slots, and fills the empty slots. Returns `true` if none were
+    /// empty.
     fn keep_and_fill(&mut self, before: &[&[Option<usize>]]) -> bool {
         let mut empty = Vec::new();
         for (partition, before) in before.iter().enumerate() {
@@ -149,7 +162,8 @@ impl<'a> Assignment<'a> {
 
     /// Moves slots from nodes with too many partitions to nodes with too few.
     ///
-    /// Zone constraints can block that, so a second round also lets a node take a slot from any node whose deficit is at least two smaller. That node can then take a slot elsewhere.
+    /// Zone constraints can block that, so a second round also lets a node take a slot from any node whose
+    /// deficit is at least two smaller. That node can then take a slot elsewhere.
     fn level(&mut self) {
         for is_direct in [true, false] {
             while self.level_once(is_direct) {}
@@ -161,9 +175,9 @@ impl<'a> Assignment<'a> {
         let mut has_changed = false;
         let partitions = self.homes.len();
         for step in 0..partitions {
-            // Jump around the ring. If neighbouring partitions changed in the same way, the same node would replace all
-            // of their homes. The factor is odd and the number of partitions a power of two, so this visits each
-            // partition once.
+            // Jump around the ring. If neighbouring partitions changed in the same way, the same node would
+            // replace all of their homes. The factor is odd and the number of partitions a power of two, so
+            // this visits each partition once.
             let partition = step * 40_503 % partitions;
             for turn in partition..partition + self.n {
                 let slot = turn % self.n;
@@ -202,7 +216,8 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Swaps first homes with other homes, until each node is the first home of about 1 / N of its partitions.
+    /// Swaps first homes with other homes, until each node is the first home of about 1 / N of its
+    /// partitions.
     fn balance_first_homes(&mut self, before: &[&[Option<usize>]]) {
         let n = self.n as i64;
         // `wanted` is N times the number of partitions of which each node should still become the first home.
@@ -230,7 +245,10 @@ impl<'a> Assignment<'a> {
 
 /// Returns the number of partitions that each node should store.
 ///
-/// Slots are handed out one by one, each to the node that has the fewest relative to its weight (the Sainte-Laguë method). A node cannot store a partition twice, and a zone must leave enough slots for the other zones. If there are at most N zones, each of them must store every partition. Whatever a node or zone cannot take goes to the others.
+/// Slots are handed out one by one, each to the node that has the fewest relative to its weight (the
+/// Sainte-Laguë method). A node cannot store a partition twice, and a zone must leave enough slots for the
+/// other zones. If there are at most N zones, each of them must store every partition. Whatever a node or
+/// zone cannot take goes to the others.
 fn shares(nodes: &[Claimant], zones: &[u64], partitions: usize, n: usize) -> Vec<i64> {
     let zone_of: Vec<usize> =
         nodes.iter().map(|node| zones.partition_point(|&zone| zone < node.zone)).collect();

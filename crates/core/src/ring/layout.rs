@@ -10,13 +10,15 @@ use crate::id::NodeId;
 pub(super) struct Layout {
     /// The homes of all partitions, concatenated in partition order. Every partition has the same number.
     ///
-    /// Rings created by older releases list one home per partition, its owner, and the remaining homes are the owners of the following partitions. The same rule applies to all rings: a preference list that needs more nodes than are listed for its partition continues with the homes of the next one.
+    /// Rings created by older releases list one home per partition, its owner, and the remaining homes are
+    /// the owners of the following partitions. The same rule applies to all rings: a preference list that
+    /// needs more nodes than are listed for its partition continues with the homes of the next one.
     homes: Vec<NodeId>,
     /// The first home of each partition.
     owners: Vec<NodeId>,
     homes_each: u8,
-    /// The preference list of each partition: the distinct homes of that partition and the following ones, at most
-    /// [`PREFERENCE_LIST_MAX`](super::PREFERENCE_LIST_MAX).
+    /// The preference list of each partition: the distinct homes of that partition and the following ones, at
+    /// most [`PREFERENCE_LIST_MAX`](super::PREFERENCE_LIST_MAX).
     preference_lists: Vec<Arc<[NodeId]>>,
 }
 

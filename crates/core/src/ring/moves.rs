@@ -1,4 +1,5 @@
-//! The differences between two assignments of partitions, which operators review before committing a ring change.
+//! The differences between two assignments of partitions, which operators review before committing a ring
+//! change.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

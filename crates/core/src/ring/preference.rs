@@ -6,7 +6,8 @@ use crate::id::NodeId;
 
 /// The distinct nodes to contact for a key (section 4.3 of the Dynamo paper).
 ///
-/// The list starts with the homes, which store the key. They are followed by the fallbacks, in the order in which these stand in for unresponsive homes.
+/// The list starts with the homes, which store the key. They are followed by the fallbacks, in the order in
+/// which these stand in for unresponsive homes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PreferenceList {
     nodes: Arc<[NodeId]>,
@@ -56,9 +57,11 @@ impl PreferenceList {
     }
 }
 
-/// Returns, for each partition, the distinct homes of that partition and the following ones, in ring order. `homes` has `homes_each` homes per partition.
+/// Returns, for each partition, the distinct homes of that partition and the following ones, in ring order.
+/// `homes` has `homes_each` homes per partition.
 ///
-/// Walks the ring backwards, so that each partition's list is the next one's with its own homes prepended. The time is therefore linear in the number of homes, whatever ring another node sends.
+/// Walks the ring backwards, so that each partition's list is the next one's with its own homes prepended.
+/// The time is therefore linear in the number of homes, whatever ring another node sends.
 pub(super) fn distinct_homes(homes: &[NodeId], homes_each: usize) -> Vec<Arc<[NodeId]>> {
     let mut following: Vec<NodeId> = Vec::new();
     let mut lists = Vec::with_capacity(homes.len() / homes_each);

@@ -1,6 +1,8 @@
 //! The number of homes of a key, in a cluster whose N can be raised.
 //!
-//! If a ring lists more homes per partition than the cluster was bootstrapped with, that number is its N. Raising N is thus an ordinary ring change to a larger set of homes: the new homes fetch the data before any get asks them, and until the change completes, a put needs a quorum in both sets.
+//! If a ring lists more homes per partition than the cluster was bootstrapped with, that number is its N.
+//! Raising N is thus an ordinary ring change to a larger set of homes: the new homes fetch the data before
+//! any get asks them, and until the change completes, a put needs a quorum in both sets.
 
 use alloc::sync::Arc;
 
@@ -9,7 +11,8 @@ use super::{Partition, Phase, PreferenceList, Ring, Table};
 use crate::id::NodeId;
 
 impl Ring {
-    /// Returns this ring for a cluster that was bootstrapped with N = `n`. Without this, a key has as many homes as the caller asks for.
+    /// Returns this ring for a cluster that was bootstrapped with N = `n`. Without this, a key has as many
+    /// homes as the caller asks for.
     #[doc(hidden)]
     #[must_use]
     pub fn with_founding_n(&self, n: u8) -> Self {
@@ -23,7 +26,8 @@ impl Ring {
         Self(Arc::new(Table { version: *version, members, now, next, founding_n: Some(n) }))
     }
 
-    /// Returns the N of each set of homes, in the order of [`Ring::write_home_sets`]. They are equal unless a change is in progress.
+    /// Returns the N of each set of homes, in the order of [`Ring::write_home_sets`]. They are equal unless a
+    /// change is in progress.
     #[doc(hidden)]
     pub fn n_of_sets(&self) -> [u8; 2] {
         let next = self.0.next.as_ref().map_or(&self.0.now, |(_, next)| next);

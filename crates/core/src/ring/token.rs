@@ -2,7 +2,8 @@ use core::fmt;
 
 /// A point on the 64-bit ring.
 ///
-/// A key's token is the xxh3-64 hash of its bucket type, bucket and key, each prefixed with its length as a 32-bit little-endian integer. This mapping must never change.
+/// A key's token is the xxh3-64 hash of its bucket type, bucket and key, each prefixed with its length as a
+/// 32-bit little-endian integer. This mapping must never change.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Token(pub u64);
 

@@ -8,7 +8,10 @@
 //! | [`Phase::Switching`] | the old and the new homes | the new homes | every member knows this phase |
 //! | settled | the (new) homes | the (new) homes | an operator commits a change |
 //!
-//! A step is taken only once **every member knows of the previous step, and has finished the requests that it started before then**. At most two adjacent rows of the table are therefore in use at any time. The reads of each row see the writes of its neighbours: no node reads from the new homes while another writes only to the old ones, or vice versa.
+//! A step is taken only once **every member knows of the previous step, and has finished the requests that it
+//! started before then**. At most two adjacent rows of the table are therefore in use at any time. The reads
+//! of each row see the writes of its neighbours: no node reads from the new homes while another writes only
+//! to the old ones, or vice versa.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -33,8 +36,8 @@ impl RingEpoch {
 
 /// The identity of one ring state.
 ///
-/// Two states can have the same epoch if operators commit changes on both sides of a network partition. All nodes
-/// then choose the state with the higher fingerprint.
+/// Two states can have the same epoch if operators commit changes on both sides of a network partition. All
+/// nodes then choose the state with the higher fingerprint.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingVersion {
@@ -63,7 +66,8 @@ pub enum Phase {
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
-    /// The nodes that gets read from, which also coordinate puts. During a ring change, the last fallbacks are the nodes that appear only in the other set's preference list.
+    /// The nodes that gets read from, which also coordinate puts. During a ring change, the last fallbacks
+    /// are the nodes that appear only in the other set's preference list.
     pub list: PreferenceList,
     /// The other set of homes during a ring change. A put needs a quorum of these homes as well.
     pub joint: Option<PreferenceList>,
@@ -105,13 +109,15 @@ impl Ring {
         Self(Arc::new(Table { version, members, now, next, founding_n }))
     }
 
-    /// Returns a settled ring with the same owners and an epoch lower than any other. A joining node uses it until it learns the current ring. All releases can read it.
+    /// Returns a settled ring with the same owners and an epoch lower than any other. A joining node uses it
+    /// until it learns the current ring. All releases can read it.
     pub(crate) fn with_lowest_epoch(&self) -> Self {
         let owners = self.owners().to_vec();
         Self::settled(RingEpoch(0), Arc::new(Layout::new(owners, self.0.now.owners().len())))
     }
 
-    /// Creates a ring as older releases do, listing only the owner of each partition. The remaining homes are the owners of the following partitions.
+    /// Creates a ring as older releases do, listing only the owner of each partition. The remaining homes are
+    /// the owners of the following partitions.
     pub fn from_parts(
         epoch: RingEpoch,
         owners: Vec<NodeId>,
@@ -162,7 +168,8 @@ impl Ring {
         self.0.next.as_ref().map(|(_, next)| next.owners())
     }
 
-    /// Returns the homes after the current ring change in the form of [`Ring::homes`], or `None` if there is none.
+    /// Returns the homes after the current ring change in the form of [`Ring::homes`], or `None` if there is
+    /// none.
     pub fn next_homes(&self) -> Option<&[NodeId]> {
         self.0.next.as_ref().map(|(_, next)| next.homes())
     }
@@ -172,13 +179,15 @@ impl Ring {
         self.next_owners().unwrap_or(self.owners())
     }
 
-    /// Returns this ring as it will be once any current change completes, but with the lowest epoch. New plans start from it.
+    /// Returns this ring as it will be once any current change completes, but with the lowest epoch. New
+    /// plans start from it.
     pub(crate) fn base(&self) -> Self {
         let base = self.0.next.as_ref().map_or(&self.0.now, |(_, next)| next);
         self.then(RingEpoch(0), base, None)
     }
 
-    /// Returns the `n` homes of each partition in the form of [`Ring::homes`], even if this ring lists only their owners.
+    /// Returns the `n` homes of each partition in the form of [`Ring::homes`], even if this ring lists only
+    /// their owners.
     pub fn homes_of_all(&self, n: u8) -> Vec<NodeId> {
         let homes_max = HOMES_MAX / self.owners().len();
         let mut all = Vec::new();
@@ -194,7 +203,8 @@ impl Ring {
         self.homes().len() == len && self.next_homes().is_none_or(|next| next.len() == len)
     }
 
-    /// Returns the successor of a settled ring, in which the partitions start moving to `homes`, given in the form of [`Ring::homes`].
+    /// Returns the successor of a settled ring, in which the partitions start moving to `homes`, given in the
+    /// form of [`Ring::homes`].
     #[must_use]
     pub fn moving_to(&self, homes: Vec<NodeId>) -> Self {
         debug_assert!(self.phase().is_none(), "a ring change is already in progress");
@@ -216,9 +226,12 @@ impl Ring {
         }
     }
 
-    /// Returns the state that rolls back [`Phase::Copying`]: puts still go to both sets of homes, and gets to the old ones.
+    /// Returns the state that rolls back [`Phase::Copying`]: puts still go to both sets of homes, and gets to
+    /// the old ones.
     ///
-    /// Another member may take the next step concurrently, so this state skips an epoch in order to win against it. The two can safely coexist, because the puts of both reach both sets. No member gets any further, since this node never acknowledges that step.
+    /// Another member may take the next step concurrently, so this state skips an epoch in order to win
+    /// against it. The two can safely coexist, because the puts of both reach both sets. No member gets any
+    /// further, since this node never acknowledges that step.
     pub(crate) fn reversed(&self) -> Self {
         let Some((Phase::Copying, next)) = &self.0.next else { return self.clone() };
         self.then(self.epoch().next().next(), next, Some((Phase::Switching, Arc::clone(&self.0.now))))
@@ -240,8 +253,8 @@ impl Ring {
         Placement { list: list.with_fallbacks_of(&joint), joint: moves.then_some(joint) }
     }
 
-    /// Returns the new homes that must fetch `partition`, and the old homes that have its data. The first list is
-    /// empty if no node has to fetch the partition.
+    /// Returns the new homes that must fetch `partition`, and the old homes that have its data. The first
+    /// list is empty if no node has to fetch the partition.
     pub fn transfer(&self, partition: Partition, n: u8) -> (Vec<NodeId>, Vec<NodeId>) {
         if self.phase() != Some(Phase::Copying) {
             return (Vec::new(), Vec::new());

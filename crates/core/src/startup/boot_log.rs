@@ -1,8 +1,12 @@
 //! Finds the boot at which a copy of a disk diverged from its original. This module has no side effects.
 //!
-//! A node on a stale copy trusts the members that the copy lists. If the cluster has different members by now, their answers prove nothing, and a node that was alone has nobody to ask at all. It then acknowledges writes without suspecting anything. Later, it cannot distinguish them from the writes that the original had too, which may have been deleted since.
+//! A node on a stale copy trusts the members that the copy lists. If the cluster has different members by
+//! now, their answers prove nothing, and a node that was alone has nobody to ask at all. It then acknowledges
+//! writes without suspecting anything. Later, it cannot distinguish them from the writes that the original
+//! had too, which may have been deleted since.
 //!
-//! So each store logs its boots in the cluster state. Any boot that the current members do not list ran on the copy.
+//! So each store logs its boots in the cluster state. Any boot that the current members do not list ran on
+//! the copy.
 
 use alloc::vec::Vec;
 
@@ -15,7 +19,8 @@ use crate::membership::{Cluster, Register};
 const BOOTS_MAX: usize = 64;
 /// A store starts no log in a larger cluster, where too many members would have to be rolled back together.
 const MEMBERS_MAX: usize = 8;
-/// The count of a log is at least this times the ring's epoch. So the log that a copy continues under an old ring never replaces that of the original, however often the copy is started.
+/// The count of a log is at least this times the ring's epoch. So the log that a copy continues under an old
+/// ring never replaces that of the original, however often the copy is started.
 const COUNTS_PER_EPOCH: u64 = 1 << 24;
 
 /// A boot in which a store has served as a member.
@@ -64,7 +69,8 @@ impl BootLog {
         let known = original.boots();
         let shared = boots.iter().rposition(|boot| known.contains(boot));
         let next = boots.get(shared.map_or(0, |index| index + 1));
-        // The logs can be ambiguous: a boot may have crashed before it saved its entry, or the last shared boot may be in only one of them.
+        // The logs can be ambiguous: a boot may have crashed before it saved its entry, or the last shared
+        // boot may be in only one of them.
         let first_in_doubt = match (peers, shared) {
             (PeersOfCopy::SomeRemain, None) => return None,
             (PeersOfCopy::SomeRemain, Some(_)) => None,

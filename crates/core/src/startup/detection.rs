@@ -1,6 +1,8 @@
 //! The signs by which a node learns from a peer that its own disk is stale, lost or damaged.
 //!
-//! Boot counts alone cannot distinguish a copy of a disk from its original, because the copy may have been started more often. So peers also remember [how much a store contained](StoreMark), and the cluster state records a fence that every member has saved.
+//! Boot counts alone cannot distinguish a copy of a disk from its original, because the copy may have been
+//! started more often. So peers also remember [how much a store contained](StoreMark), and the cluster state
+//! records a fence that every member has saved.
 
 use super::boot_log::find_fork;
 use super::{LocalData, Stage, Startup};
@@ -10,7 +12,8 @@ use crate::membership::{Cluster, LastBoot, StoreMark};
 use crate::ring::RingVersion;
 
 impl Startup {
-    /// Returns the boot in which this store contained more than at the start of this one, according to the mark that a peer `remembered`.
+    /// Returns the boot in which this store contained more than at the start of this one, according to the
+    /// mark that a peer `remembered`.
     pub fn boot_that_had_more(&self, env: &Env, remembered: Option<StoreMark>) -> Option<u64> {
         let remembered = remembered?;
         let own = self.mark_at_start?;
@@ -18,7 +21,8 @@ impl Startup {
         (is_noticed && remembered.lacks(&own)).then_some(remembered.boot)
     }
 
-    /// Returns the boot of this store that peers know, if it supersedes this one: it is later, it has the same number, or this node has since run on another store.
+    /// Returns the boot of this store that peers know, if it supersedes this one: it is later, it has the
+    /// same number, or this node has since run on another store.
     pub fn newer_boot(&self, env: &Env, theirs: &Cluster) -> Option<u64> {
         let seen = theirs.members.get(&env.config.node)?.boots.get(&env.boot.store)?;
         let has_moved_on = env.boot.cluster.is_some()
@@ -31,7 +35,8 @@ impl Startup {
         (self.is_serving() && self.is_confirmed(env)) || self.keeps_stale_data()
     }
 
-    /// Adopts the number of a later boot of this store that the members know, so that they accept both. Returns `false` if there is none.
+    /// Adopts the number of a later boot of this store that the members know, so that they accept both.
+    /// Returns `false` if there is none.
     pub fn adopt_boot_number(&mut self, env: &Env, theirs: &Cluster) -> bool {
         let seen = theirs.members.get(&env.config.node).and_then(|own| own.boots.get(&env.boot.store));
         let Some(seen) = seen.filter(|seen| seen.number >= self.boot.number) else { return false };
@@ -40,7 +45,8 @@ impl Startup {
         true
     }
 
-    /// Returns whether this node was removed without knowing it, and has acknowledged writes since. It must pass those on.
+    /// Returns whether this node was removed without knowing it, and has acknowledged writes since. It must
+    /// pass those on.
     pub fn has_stranded_writes(&self, env: &Env, theirs: &Cluster) -> bool {
         let has_served_unseen = || {
             let fork = find_fork(env, theirs, &theirs.boot_log(env.boot.store));
@@ -51,7 +57,8 @@ impl Startup {
             && (self.unreplicated.to_save().is_some() || has_served_unseen())
     }
 
-    /// Returns whether the cluster has relied on this node having saved something that its disk lacks: a ring, or the fence of a reaping. A node that was still joining may not have been asked for the fence.
+    /// Returns whether the cluster has relied on this node having saved something that its disk lacks: a
+    /// ring, or the fence of a reaping. A node that was still joining may not have been asked for the fence.
     pub fn has_forgotten_saved_state(&self, env: &Env, theirs: &Cluster, saved_ring: RingVersion) -> bool {
         let Some(saved) = &env.boot.cluster else {
             return false;
@@ -86,14 +93,17 @@ impl Startup {
             && last_boot_of_unknown_store(env, theirs).is_some()
     }
 
-    /// Returns whether this node must recover all its partitions, although it can keep its data: it has run on another store, or the ring has moved on without it, as after a restore from backups of different ages.
+    /// Returns whether this node must recover all its partitions, although it can keep its data: it has run
+    /// on another store, or the ring has moved on without it, as after a restore from backups of different
+    /// ages.
     pub fn lacks_data(&self, env: &Env, theirs: &Cluster) -> bool {
         if env.boot.cluster.is_none() {
             return self.has_lost_disk(env, theirs);
         }
         let me = env.config.node;
         let own = &env.cluster;
-        // Only a restore counts, because a cancellation or a series of changes skips epochs too. On earlier releases, the forgotten boots are the only trace of a restore.
+        // Only a restore counts, because a cancellation or a series of changes skips epochs too. On earlier
+        // releases, the forgotten boots are the only trace of a restore.
         let is_forgotten = theirs
             .members
             .get(&me)
@@ -103,9 +113,12 @@ impl Startup {
         theirs.is_active(me) && (has_missed_steps || last_boot_of_unknown_store(env, theirs).is_some())
     }
 
-    /// Returns whether this node must adopt the cluster of `theirs`, although its own state describes a different one.
+    /// Returns whether this node must adopt the cluster of `theirs`, although its own state describes a
+    /// different one.
     ///
-    /// A founding member on an empty disk assumes the first ring that its own release would create from its list of members. The real one differs if an earlier release bootstrapped the cluster, or if the list contains nodes that joined later.
+    /// A founding member on an empty disk assumes the first ring that its own release would create from its
+    /// list of members. The real one differs if an earlier release bootstrapped the cluster, or if the list
+    /// contains nodes that joined later.
     pub fn has_assumed_wrong_cluster(&self, env: &Env, theirs: &Cluster, is_peer_serving: bool) -> bool {
         let is_checking = self.stage == Stage::Checking;
         env.boot.cluster.is_none()
@@ -119,9 +132,11 @@ impl Startup {
         self.has_waited_to_join |= !env.cluster.is_active(env.config.node) && env.cluster.ring.epoch().0 > 0;
     }
 
-    /// Returns whether this node has started on a new disk, although peers know an earlier store of it. It usually learns that before it serves, except in the first second of a new cluster.
+    /// Returns whether this node has started on a new disk, although peers know an earlier store of it. It
+    /// usually learns that before it serves, except in the first second of a new cluster.
     ///
-    /// Peers that an earlier release restored from backups know no stores. But a member has had one if the cluster's ID was settled without it.
+    /// Peers that an earlier release restored from backups know no stores. But a member has had one if the
+    /// cluster's ID was settled without it.
     fn has_lost_disk(&self, env: &Env, theirs: &Cluster) -> bool {
         let me = env.config.node;
         let own = &env.cluster;
@@ -135,7 +150,8 @@ impl Startup {
         if env.config.flaw == Some(Flaw::EmptyStoreTakenForFirst) {
             return env.boot.cluster.is_none() && other_store > Some(0);
         }
-        // The first peer may have had an old ring, in which this node has fewer partitions than its lost disk had.
+        // The first peer may have had an old ring, in which this node has fewer partitions than its lost disk
+        // had.
         let has_forgotten_a_ring =
             theirs.members.get(&me).is_some_and(|member| member.progress.seen > own.ring.version());
         env.boot.cluster.is_none() && (other_store.is_some() || has_missed_founding || has_forgotten_a_ring)

@@ -1,6 +1,8 @@
 //! Decides when a node on an empty disk may bootstrap a cluster.
 //!
-//! The disk may be the replacement of a lost one. Several founding members can ask each other. A sole founding member has nobody to ask, but if its cluster has grown, the other members keep contacting it. So it listens first.
+//! The disk may be the replacement of a lost one. Several founding members can ask each other. A sole
+//! founding member has nobody to ask, but if its cluster has grown, the other members keep contacting it. So
+//! it listens first.
 
 use core::time::Duration;
 
@@ -17,7 +19,8 @@ impl Startup {
         may_bootstrap(&env.config, &env.cluster, now.since(self.quiet_since))
     }
 
-    /// Postpones the bootstrap if `message` shows that an unknown node treats this one as a member. Joining nodes send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
+    /// Postpones the bootstrap if `message` shows that an unknown node treats this one as a member. Joining
+    /// nodes send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
     pub fn note_caller(&mut self, env: &Env, now: Instant, from: NodeId, message: &Message) -> bool {
         let is_former_peer = !self.is_serving()
             && is_sole_founder(env)
@@ -35,7 +38,8 @@ pub(crate) fn is_sole_founder(env: &Env) -> bool {
     env.boot.cluster.is_none() && env.config.founders == [env.config.node]
 }
 
-/// More than half of the founding members must have announced themselves. `quiet` is how long no former peer has been in contact.
+/// More than half of the founding members must have announced themselves. `quiet` is how long no former peer
+/// has been in contact.
 fn may_bootstrap(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> bool {
     let founders = &config.founders;
     let is_known = |node: &&NodeId| cluster.members.get(node).is_some_and(|member| !member.boots.is_empty());

@@ -1,8 +1,13 @@
-//! Rescues the writes that a node has coordinated on a stale disk, before the disk is quarantined because it is too old to be merged, or the node is no longer a member.
+//! Rescues the writes that a node has coordinated on a stale disk, before the disk is quarantined because it
+//! is too old to be merged, or the node is no longer a member.
 //!
-//! A node can serve for a while before it learns that its disk is stale. With `w = 1`, or with only former members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk was copied, so it sends them only if their bucket has an `n_val` of 1.
+//! A node can serve for a while before it learns that its disk is stale. With `w = 1`, or with only former
+//! members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their
+//! dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk
+//! was copied, so it sends them only if their bucket has an `n_val` of 1.
 //!
-//! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
+//! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes
+//! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
 //!
 //! A rescue changes nothing on the disk. After a crash, the next boot repeats it.
 
@@ -32,7 +37,8 @@ use crate::version::{Dot, Siblings, Version};
 
 #[derive(Debug, Default)]
 pub(crate) struct Rescue {
-    /// The number of updates issued to the store when the pass started, and the first boot to rescue. If either changes, a new pass is needed.
+    /// The number of updates issued to the store when the pass started, and the first boot to rescue. If
+    /// either changes, a new pass is needed.
     pass: Option<(u64, Option<u64>)>,
     /// The parts of the store that remain to be scanned, in reverse order.
     parts: Vec<Part>,
@@ -62,7 +68,8 @@ enum Step {
 }
 
 impl Rescue {
-    /// Takes the next step, if one is due. Returns `true` once other nodes have all the writes. The store must have no pending updates.
+    /// Takes the next step, if one is due. Returns `true` once other nodes have all the writes. The store
+    /// must have no pending updates.
     pub fn advance(&mut self, cx: &mut Cx, order: &RescueOrder) -> bool {
         match &self.step {
             Step::Scanning => return false,
@@ -90,7 +97,8 @@ impl Rescue {
         false
     }
 
-    /// Sends the new writes in a page, and returns whether the next step is due. `order` is `None` if the node has since decided to keep its data.
+    /// Sends the new writes in a page, and returns whether the next step is due. `order` is `None` if the
+    /// node has since decided to keep its data.
     pub fn on_page(
         &mut self,
         cx: &mut Cx,
@@ -187,7 +195,9 @@ impl Rescue {
     }
 }
 
-/// Returns the versions that `store` has created in `boots`. If another node has written on top of one, returns all versions, because a state must stay [closed](Siblings). That node has received the full state anyway.
+/// Returns the versions that `store` has created in `boots`. If another node has written on top of one,
+/// returns all versions, because a state must stay [closed](Siblings). That node has received the full state
+/// anyway.
 fn new_versions(siblings: &Siblings, store: StoreId, boots: &RangeInclusive<u64>) -> Siblings {
     let is_new = |dot: &Dot| dot.actor.store == store && boots.contains(&dot.actor.boot);
     let (new, others): (Vec<&Version>, Vec<&Version>) =

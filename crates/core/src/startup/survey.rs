@@ -20,9 +20,11 @@ pub(crate) const PEERS_ASKED_MAX: usize = 8;
 const ANSWER_VALID_INTERVALS: u32 = 5;
 /// How many gossip intervals a node with a damaged store waits for the others to have all data.
 const DAMAGED_STORE_WAIT_INTERVALS: u32 = 60;
-/// A peer that is not serving this many gossip intervals after [`Config::start_wait`](crate::Config) has a stale disk too.
+/// A peer that is not serving this many gossip intervals after [`Config::start_wait`](crate::Config) has a
+/// stale disk too.
 const PEER_START_INTERVALS: u32 = 2;
-/// How many gossip intervals a node waits before it keeps unsafe data, so that peers in the same situation reach the same verdict.
+/// How many gossip intervals a node waits before it keeps unsafe data, so that peers in the same situation
+/// reach the same verdict.
 const KEEP_DELAY_INTERVALS: u32 = 2;
 
 #[derive(Debug)]
@@ -94,7 +96,8 @@ impl Survey {
 }
 
 impl Startup {
-    /// Returns the verdict in [`Stage::Checking`]. `trigger` is what the peer that has just answered says about its data.
+    /// Returns the verdict in [`Stage::Checking`]. `trigger` is what the peer that has just answered says
+    /// about its data.
     pub fn verdict_after_start(&self, env: &Env, now: Instant, trigger: Option<PeerData>) -> Verdict {
         if self.stage != Stage::Checking {
             return Verdict::Wait;
@@ -102,7 +105,8 @@ impl Startup {
         let has_heard_enough = if env.boot.cluster.is_some() {
             self.has_compared_enough(env, now)
         } else {
-            // The ring may have changed since the cluster was bootstrapped, and any serving peer knows the current one.
+            // The ring may have changed since the cluster was bootstrapped, and any serving peer knows the
+            // current one.
             trigger.is_some_and(|data| data != PeerData::Undecided) || self.may_bootstrap(env, now)
         };
         let answers = self.answers(env, now, has_heard_enough);
@@ -194,7 +198,8 @@ impl Startup {
         }
     }
 
-    /// Records that `from` is connected to another process with this node's name. Returns `true` if this one must give way: it is serving, but the other certainly runs and has the lower boot ID.
+    /// Records that `from` is connected to another process with this node's name. Returns `true` if this one
+    /// must give way: it is serving, but the other certainly runs and has the lower boot ID.
     pub fn note_rejection(&mut self, env: &Env, now: Instant, from: NodeId, conflict: BootConflict) -> bool {
         self.rejected_by = Some((from, now));
         let is_displaced = self.is_serving() && conflict.is_proven && conflict.by.life < env.boot.life();
@@ -213,7 +218,9 @@ impl Startup {
         }
     }
 
-    /// Returns whether this node may show its data to `peer`, and adopt its fence. A node that started while members were silent may be stale without knowing it, so it first compares states with each that turns up.
+    /// Returns whether this node may show its data to `peer`, and adopt its fence. A node that started while
+    /// members were silent may be stale without knowing it, so it first compares states with each that turns
+    /// up.
     pub fn is_compared_with(&self, env: &Env, peer: NodeId) -> bool {
         self.is_known_to_majority || env.boot.cluster.is_none() || self.survey.compared_with.contains(&peer)
     }
@@ -228,7 +235,8 @@ impl Startup {
         is_majority(self.confirmed_by.len()) && is_majority(active.count())
     }
 
-    /// Returns the cluster state that lists the current members. A stale disk may list former ones, and lack new ones.
+    /// Returns the cluster state that lists the current members. A stale disk may list former ones, and lack
+    /// new ones.
     pub fn latest_cluster<'a>(&'a self, env: &'a Env) -> &'a Arc<Cluster> {
         self.stale.merged.as_ref().unwrap_or(&env.cluster)
     }
@@ -257,7 +265,8 @@ impl Startup {
         is_valid.then_some(peer)
     }
 
-    /// Returns whether all reachable members, or [`PEERS_ASKED_MAX`] of them, have reported what they remember of this store, or the time to wait for them is up.
+    /// Returns whether all reachable members, or [`PEERS_ASKED_MAX`] of them, have reported what they
+    /// remember of this store, or the time to wait for them is up.
     fn has_compared_enough(&self, env: &Env, now: Instant) -> bool {
         let is_awaited = |node: &NodeId| *node != env.config.node && !env.is_unavailable(*node);
         let needed = env.cluster.active().filter(is_awaited).take(PEERS_ASKED_MAX).count();
@@ -266,7 +275,8 @@ impl Startup {
         answered >= needed || self.is_time_up(env, now)
     }
 
-    /// Returns whether, as far as the peers have reported, the cluster still has the tombstone of every deleted value on this disk.
+    /// Returns whether, as far as the peers have reported, the cluster still has the tombstone of every
+    /// deleted value on this disk.
     fn is_only_behind(&self, env: &Env) -> bool {
         let (Some(saved), latest) = (&env.boot.cluster, self.latest_cluster(env)) else { return false };
         // A copy that has served without the current members may have raised its fence on its own.
@@ -289,7 +299,9 @@ impl Startup {
             && !latest.is_gone(env.config.node)
     }
 
-    /// Returns whether this disk may have the last copy of an acknowledged write: N is 1, or another member lacks data too. That includes members that are stale themselves, and removed homes whose replacement waits for this node.
+    /// Returns whether this disk may have the last copy of an acknowledged write: N is 1, or another member
+    /// lacks data too. That includes members that are stale themselves, and removed homes whose replacement
+    /// waits for this node.
     fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
         let config = &env.config;
         let latest = self.latest_cluster(env);
@@ -307,7 +319,8 @@ impl Startup {
             && !matches!(config.flaw, Some(Flaw::OldCopiesWaitForEachOther | Flaw::DamageCostsEverything))
     }
 
-    /// Counts the other members that have yet to report that they have all their data. A member whose fence is too low is stale without knowing it yet.
+    /// Counts the other members that have yet to report that they have all their data. A member whose fence
+    /// is too low is stale without knowing it yet.
     pub(super) fn members_awaited(&self, env: &Env, now: Instant) -> u32 {
         let latest = self.latest_cluster(env);
         // The members never adopt the fence of a former member.

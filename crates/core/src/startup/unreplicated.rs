@@ -1,6 +1,9 @@
-//! Remembers in which boots a store has coordinated *unreplicated writes*: puts with W = 1, of which it may have the only copy. If the disk turns out to be stale, the node must [rescue](super::Rescue) them.
+//! Remembers in which boots a store has coordinated *unreplicated writes*: puts with W = 1, of which it may
+//! have the only copy. If the disk turns out to be stale, the node must [rescue](super::Rescue) them.
 //!
-//! Any member may know that the disk is stale, and the node may restart before it hears from that one. So until it has heard from all, it saves its boot number before it acknowledges such a write. It keeps that number until its hints are delivered.
+//! Any member may know that the disk is stale, and the node may restart before it hears from that one. So
+//! until it has heard from all, it saves its boot number before it acknowledges such a write. It keeps that
+//! number until its hints are delivered.
 
 use alloc::collections::BTreeSet;
 
@@ -13,9 +16,11 @@ use crate::membership::Cluster;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct UnreplicatedBoots {
     pub first: u64,
-    /// Whether a majority knew the boot at each such write, or all members have accepted the disk since. Other nodes then have most of the writes.
+    /// Whether a majority knew the boot at each such write, or all members have accepted the disk since.
+    /// Other nodes then have most of the writes.
     pub were_heard: bool,
-    /// Whether all these writes had W > 1. They then need a rescue only if this node is a former member, as its peers may be too.
+    /// Whether all these writes had W > 1. They then need a rescue only if this node is a former member, as
+    /// its peers may be too.
     pub are_shared: bool,
 }
 
@@ -112,7 +117,8 @@ impl UnreplicatedWrites {
     pub fn on_known_to_majority(&mut self, has_hints: bool) {
         self.is_known_to_majority = true;
         self.must_be_saved &= self.is_stale || has_hints || self.awaits_save || !self.unheard.is_empty();
-        // A write that was made in isolation may have no hint, if the node had no room for one, or crashed before storing it.
+        // A write that was made in isolation may have no hint, if the node had no room for one, or crashed
+        // before storing it.
         if self.unheard.is_empty() && !self.is_stale {
             self.boots.iter_mut().for_each(|boots| boots.were_heard = true);
         }

@@ -14,7 +14,8 @@ pub(super) enum Disk {
     Current,
     /// The disk is behind, but the cluster still has the tombstone of every deleted value on it.
     Behind,
-    /// The disk may contain deleted values whose tombstones are gone, or this node has been displaced or removed.
+    /// The disk may contain deleted values whose tombstones are gone, or this node has been displaced or
+    /// removed.
     Unsafe,
 }
 

@@ -1,8 +1,14 @@
 //! Lets the retry of a write replace its earlier attempts.
 //!
-//! A node can store a write and fail before anybody hears of it. The client retries the write elsewhere, and later deletes it. When the node returns, no causal history contains the dot of the first attempt, so the deleted value would come back. Therefore a retry has an [`Attempt`] in its history, which contexts carry into later writes. A version is replaced wherever a history has a later attempt of its request than its own.
+//! A node can store a write and fail before anybody hears of it. The client retries the write elsewhere, and
+//! later deletes it. When the node returns, no causal history contains the dot of the first attempt, so the
+//! deleted value would come back. Therefore a retry has an [`Attempt`] in its history, which contexts carry
+//! into later writes. A version is replaced wherever a history has a later attempt of its request than its
+//! own.
 //!
-//! Attempts can have different histories, because each also replaces what its coordinator had. If only the earlier attempt has replaced some write, it leaves a tombstone like that of an expired value, so that this write stays replaced.
+//! Attempts can have different histories, because each also replaces what its coordinator had. If only the
+//! earlier attempt has replaced some write, it leaves a tombstone like that of an expired value, so that this
+//! write stays replaced.
 
 #[cfg(test)]
 mod laws;
@@ -20,7 +26,8 @@ const LONG_AGO: Expiry = Expiry(WallTime(1));
 impl Context {
     /// Returns the context for a retry of `request`, after `earlier` attempts that may have been applied.
     ///
-    /// All attempts must have the same value and context. **A different write of the key under the same request ID would be lost.**
+    /// All attempts must have the same value and context. **A different write of the key under the same
+    /// request ID would be lost.**
     #[must_use]
     pub fn with_attempt(mut self, request: RequestId, earlier: u32) -> Self {
         if earlier > 0 {
@@ -33,7 +40,8 @@ impl Context {
         self
     }
 
-    /// Splits the context that a driver has passed with a data type operation into the client's context and the attempt entry. If there is only the entry, the client sent no context.
+    /// Splits the context that a driver has passed with a data type operation into the client's context and
+    /// the attempt entry. If there is only the entry, the client sent no context.
     pub(crate) fn split_attempt(passed: Option<Self>, request: RequestId) -> (Option<Self>, Option<Self>) {
         let Some(context) = &passed else { return (None, None) };
         let is_new = |attempt: &Attempt| {
@@ -53,7 +61,8 @@ impl Context {
 }
 
 impl VersionVector {
-    /// Returns the number of the latest attempt of `request` in this vector. The first attempt has the number 0.
+    /// Returns the number of the latest attempt of `request` in this vector. The first attempt has the
+    /// number 0.
     pub fn attempt_of(&self, request: RequestId) -> u64 {
         let attempts = self.attempts().iter().filter(|attempt| attempt.request == RequestHash::of(request));
         attempts.map(|attempt| attempt.number).max().unwrap_or(0)
@@ -78,7 +87,8 @@ impl VersionVector {
 impl Version {
     /// Returns whether this version is, or has replaced, a later attempt of the request that wrote `other`.
     ///
-    /// This is never the case if `other` is a data type, even an expired one, because its version also contains the operations of other requests.
+    /// This is never the case if `other` is a data type, even an expired one, because its version also
+    /// contains the operations of other requests.
     pub fn knows_later_attempt_of(&self, other: &Self) -> bool {
         !matches!(other.value, Value::DataType(_))
             && !other.dot.actor.is_change_lane()
@@ -96,16 +106,16 @@ impl Siblings {
             return None;
         }
         entries.sort_unstable();
-        let is_retried =
-            |version: &Version| entries.binary_search(&RequestHash::of(version.request)).is_ok();
+        let is_retried = |version: &Version| entries.binary_search(&RequestHash::of(version.request)).is_ok();
         let successors = |old: &'a Version| all().filter(move |new| new.knows_later_attempt_of(old));
         let is_earlier = |old: &'a Version| is_retried(old) && successors(old).next().is_some();
         let remainder = |old: &'a Version| {
             if !is_earlier(old) {
                 return Some(old.clone());
             }
-            let knows_all =
-                |successor: &Version| old.past.actor_entries().iter().all(|&dot| successor.past.contains(dot));
+            let knows_all = |successor: &Version| {
+                old.past.actor_entries().iter().all(|&dot| successor.past.contains(dot))
+            };
             // Without a timestamp, the tombstone never wins in a bucket that shows one value.
             let ended = || Version {
                 value: Value::Tombstone,

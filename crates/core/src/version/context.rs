@@ -1,27 +1,34 @@
-//! A client's context: the versions that it had read when it wrote. The context also determines the timestamp of the write.
+//! A client's context: the versions that it had read when it wrote. The context also determines the timestamp
+//! of the write.
 //!
-//! Timestamps decide under last-write-wins, and in buckets that show one value. Two rules ensure that a write never loses to a version that its client had read:
+//! Timestamps decide under last-write-wins, and in buckets that show one value. Two rules ensure that a write
+//! never loses to a version that its client had read:
 //!
 //! - A write is later than everything in its context, whatever the clocks say ([`Context::write_time`]).
-//! - A write keeps the timestamp from the node that received the client's request, whichever node coordinates it. So a delay does not make a forwarded write look newer.
+//! - A write keeps the timestamp from the node that received the client's request, whichever node coordinates
+//!   it. So a delay does not make a forwarded write look newer.
 
 use super::vector::VersionVector;
 use crate::time::WallTime;
 
 /// The versions that a client had read when it wrote.
 ///
-/// It is the union of their dots and causal histories, with the timestamp of the latest. The client gets it from a get, treats it as opaque, and sends it back with its put (section 4.4 of the Dynamo paper).
+/// It is the union of their dots and causal histories, with the timestamp of the latest. The client gets it
+/// from a get, treats it as opaque, and sends it back with its put (section 4.4 of the Dynamo paper).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Context(pub VersionVector);
 
-/// How far a context can move a write ahead of this node's clock: 100 years, in microseconds. A machine that has lost its date can be decades behind. But without any limit, a client could claim a time so late that no other write could ever replace its own.
+/// How far a context can move a write ahead of this node's clock: 100 years, in microseconds. A machine that
+/// has lost its date can be decades behind. But without any limit, a client could claim a time so late that
+/// no other write could ever replace its own.
 const AHEAD_MAX_US: u64 = 100 * 366 * 24 * 60 * 60 * 1_000_000;
 
 impl Context {
     /// The context of a client that has read nothing. Its write is concurrent with all versions.
     pub const EMPTY: Self = Self(VersionVector::EMPTY);
 
-    /// Returns the timestamp of a write with this context that reaches the first node at `now`. It is later than every version in the context, even if the clock is behind.
+    /// Returns the timestamp of a write with this context that reaches the first node at `now`. It is later
+    /// than every version in the context, even if the clock is behind.
     pub fn write_time(&self, now: WallTime) -> WallTime {
         // A gap of one microsecond is reserved: see `compat::context_time`.
         let after_context = self.0.latest().0.saturating_add(2);

@@ -11,7 +11,8 @@ pub struct Actor {
     pub node: NodeId,
     /// The node's store, which gets a new ID when the disk is replaced.
     pub store: StoreId,
-    /// The boot count of the store when the actor was created. The store increments it at every start, and syncs it to disk.
+    /// The boot count of the store when the actor was created. The store increments it at every start, and
+    /// syncs it to disk.
     pub boot: u64,
     /// The number of the actor within that boot.
     pub sequence: u64,
@@ -41,7 +42,9 @@ pub struct Dot {
 impl Dot {
     /// The highest valid counter.
     ///
-    /// No store gets there by counting, but a context from a client can contain any number. A dot with a higher counter is invalid, whoever sends it, and an actor issues no more dots once a context claims that it has reached this one. So counters never overflow, and every stored dot can be read back.
+    /// No store gets there by counting, but a context from a client can contain any number. A dot with a
+    /// higher counter is invalid, whoever sends it, and an actor issues no more dots once a context claims
+    /// that it has reached this one. So counters never overflow, and every stored dot can be read back.
     pub const COUNTER_MAX: u64 = u64::MAX / 2;
 
     pub(crate) fn next(self) -> Option<Self> {
@@ -60,8 +63,8 @@ impl Dot {
     }
 }
 
-/// Hashes the same bytes as a derived implementation, but with one call instead of five. Dots make up most of the
-/// hashed bytes of a state.
+/// Hashes the same bytes as a derived implementation, but with one call instead of five. Dots make up most of
+/// the hashed bytes of a state.
 impl core::hash::Hash for Dot {
     #[inline]
     fn hash<H: core::hash::Hasher>(&self, state: &mut H) {

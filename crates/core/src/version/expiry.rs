@@ -1,8 +1,12 @@
 //! When a version expires, and what happens to it then.
 //!
-//! An expired version becomes a tombstone **with the same dot and causal history**, so it deletes exactly the write itself and what the write had replaced. A tombstone with a new dot could not be so precise: a history that contains the expired dot also contains all earlier dots of its actor, which may be live siblings.
+//! An expired version becomes a tombstone **with the same dot and causal history**, so it deletes exactly the
+//! write itself and what the write had replaced. A tombstone with a new dot could not be so precise: a
+//! history that contains the expired dot also contains all earlier dots of its actor, which may be live
+//! siblings.
 //!
-//! Each node expires its own copies, by the clocks of the majority. When two copies of a version are merged, the tombstone wins.
+//! Each node expires its own copies, by the clocks of the majority. When two copies of a version are merged,
+//! the tombstone wins.
 
 #[cfg(test)]
 mod laws;
@@ -12,7 +16,8 @@ use core::hash::{Hash, Hasher};
 use super::{Siblings, Value, Version};
 use crate::time::WallTime;
 
-/// The wall-clock time from which a version counts as deleted. Expiries are ordered by time, with [`Self::NEVER`] last.
+/// The wall-clock time from which a version counts as deleted. Expiries are ordered by time, with
+/// [`Self::NEVER`] last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Expiry(pub WallTime);
 
@@ -20,7 +25,8 @@ impl Expiry {
     /// No expiry.
     pub const NEVER: Self = Self(WallTime(u64::MAX));
 
-    /// Returns the expiry of a write that arrives at `now`, and has `ttl` seconds to live. A `ttl` of 0 means no expiry.
+    /// Returns the expiry of a write that arrives at `now`, and has `ttl` seconds to live. A `ttl` of 0 means
+    /// no expiry.
     pub fn after(now: WallTime, ttl: u32) -> Self {
         if ttl == 0 { Self::NEVER } else { Self(WallTime(now.0.saturating_add(u64::from(ttl) * 1_000_000))) }
     }
@@ -83,7 +89,8 @@ impl Siblings {
         values.map(|version| self.expiry_of(version)).min().unwrap_or_default()
     }
 
-    /// Returns when `version` expires. Clients see concurrent versions of a data type as one value, so they all expire with the last.
+    /// Returns when `version` expires. Clients see concurrent versions of a data type as one value, so they
+    /// all expire with the last.
     fn expiry_of(&self, version: &Version) -> Expiry {
         let is_data_type = |version: &&Version| matches!(version.value, Value::DataType(_));
         if version.expiry == Expiry::NEVER || !is_data_type(&version) {
@@ -98,7 +105,8 @@ impl Siblings {
         self.versions().iter().any(|version| version.expiry != Expiry::NEVER)
     }
 
-    /// Returns this state, updated with the expiries in `other`. A copy lacks its expiry if it has passed through a release without that field.
+    /// Returns this state, updated with the expiries in `other`. A copy lacks its expiry if it has passed
+    /// through a release without that field.
     pub(super) fn with_expiries_of(&self, other: &Self) -> Self {
         let is_known = |ours: &Version| {
             other.by_dot(ours.dot).is_none_or(|theirs| {

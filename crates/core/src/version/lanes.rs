@@ -1,8 +1,14 @@
-//! Derives additional actors from the one that a store has for a key, so that a key needs only a few, however long it is used.
+//! Derives additional actors from the one that a store has for a key, so that a key needs only a few, however
+//! long it is used.
 //!
-//! A version vector cannot contain a dot without the earlier dots of its actor. So versions that must be replaced independently need different actors. These are the *lanes* of one actor. They share its counter, and are reused as soon as they are free.
+//! A version vector cannot contain a dot without the earlier dots of its actor. So versions that must be
+//! replaced independently need different actors. These are the *lanes* of one actor. They share its counter,
+//! and are reused as soon as they are free.
 //!
-//! A data type that restarts after an expiry must not claim to have seen the expired content, because another home may have extended its expiry. So its content gets the dots of a new *generation* of the lane, with the same counters as the versions. A dot of the lane in a vector implies that counter in all generations, so the vector need not list them.
+//! A data type that restarts after an expiry must not claim to have seen the expired content, because another
+//! home may have extended its expiry. So its content gets the dots of a new *generation* of the lane, with
+//! the same counters as the versions. A dot of the lane in a vector implies that counter in all generations,
+//! so the vector need not list them.
 //!
 //! Every release stores and compares such actors like any others. They differ only in their `sequence`:
 //!

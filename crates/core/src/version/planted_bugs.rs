@@ -3,7 +3,8 @@
 use super::prune::pruned_by_rank;
 use super::{Actor, Siblings, Version, VersionVector};
 
-/// Prunes by counter: all but the newest actor of a store count as equally old, and even the newest can be removed.
+/// Prunes by counter: all but the newest actor of a store count as equally old, and even the newest can be
+/// removed.
 pub(crate) fn pruned_by_counter(
     past: &VersionVector,
     parents: &[Actor],

@@ -1,8 +1,11 @@
 //! Pruning of causal histories (section 4.4 of the Dynamo paper).
 //!
-//! A history grows by one entry for each actor that coordinates a write to the key. So the coordinator truncates it when it issues a dot, and only then. No other node prunes it, so replicas cannot disagree about it.
+//! A history grows by one entry for each actor that coordinates a write to the key. So the coordinator
+//! truncates it when it issues a dot, and only then. No other node prunes it, so replicas cannot disagree
+//! about it.
 //!
-//! Pruning never loses a write. But if a replica still has an old version, that version can reappear beside the new one as a false sibling.
+//! Pruning never loses a write. But if a replica still has an old version, that version can reappear beside
+//! the new one as a false sibling.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -15,12 +18,14 @@ use crate::limits::Limits;
 
 /// A causal history has room for this many attempt entries, however many actors it has.
 pub const RETRIES_MIN: usize = 32;
-/// A history whose actors are never pruned has as much room for attempt entries as one with the default limit.
+/// A history whose actors are never pruned has as much room for attempt entries as one with the default
+/// limit.
 const UNPRUNED_CAPACITY: usize = 256;
 
 /// Removes the oldest entries of `past` until it has `entries_max`.
 ///
-/// The paper finds them by timestamp. Here, the age of an actor and its lanes is the number of later actors of the same store. Among equally old entries, those with the lowest counters go first.
+/// The paper finds them by timestamp. Here, the age of an actor and its lanes is the number of later actors
+/// of the same store. Among equally old entries, those with the lowest counters go first.
 ///
 /// Some entries always stay:
 ///
@@ -34,7 +39,8 @@ pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize
     past.attempt_entries().iter().chain(actors.entries()).copied().collect()
 }
 
-/// Removes the oldest attempt entries of `past`. They are larger than actor entries, so they get only half of the remaining capacity.
+/// Removes the oldest attempt entries of `past`. They are larger than actor entries, so they get only half of
+/// the remaining capacity.
 pub(crate) fn with_newest_retries(past: VersionVector, entries_max: usize, limits: &Limits) -> VersionVector {
     let capacity = if entries_max >= u32::MAX as usize { UNPRUNED_CAPACITY } else { entries_max };
     let free = capacity.saturating_sub(past.actor_entries().len());
@@ -45,7 +51,8 @@ pub(crate) fn with_newest_retries(past: VersionVector, entries_max: usize, limit
     }
 }
 
-/// Removes the entries with the highest `rank`, which is called with the age of each entry. Entries without a rank stay.
+/// Removes the entries with the highest `rank`, which is called with the age of each entry. Entries without a
+/// rank stay.
 pub(super) fn pruned_by_rank(
     past: &VersionVector,
     entries_max: usize,
@@ -55,7 +62,8 @@ pub(super) fn pruned_by_rank(
     if entries.len() <= entries_max {
         return past.clone();
     }
-    // Entries are sorted by actor, so those of one store are adjacent. This must not be quadratic, because a client can send a context with thousands of entries.
+    // Entries are sorted by actor, so those of one store are adjacent. This must not be quadratic, because a
+    // client can send a context with thousands of entries.
     let stores = entries.chunk_by(|one, next| is_same_store(one.actor, next.actor));
     let aged = stores.flat_map(|dots| {
         let actors: BTreeSet<Actor> = dots.iter().map(|dot| first_lane(dot.actor)).collect();

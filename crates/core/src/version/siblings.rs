@@ -21,7 +21,8 @@ use crate::time::WallTime;
 ///
 /// Merges can exceed it, because coordinators that have not seen each other's writes each accept this many.
 pub const SIBLINGS_MAX: usize = 256;
-/// From this length on, the causal history of a replaced version is not added to that of its successor again. Otherwise histories would grow forever on homes that only merge.
+/// From this length on, the causal history of a replaced version is not added to that of its successor again.
+/// Otherwise histories would grow forever on homes that only merge.
 const LONG_PAST_ENTRIES: usize = 64;
 
 /// The content of a [`Version`].
@@ -37,16 +38,20 @@ pub enum Value {
 
 /// The result of one write.
 ///
-/// A version is immutable, with two exceptions: its causal history absorbs the versions that lose to it by timestamp, and its value becomes a tombstone when it expires.
+/// A version is immutable, with two exceptions: its causal history absorbs the versions that lose to it by
+/// timestamp, and its value becomes a tombstone when it expires.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
     /// The unique name of the write.
     pub dot: Dot,
-    /// The causal history: the versions that the client had read, which this one replaces. It never contains `dot`.
+    /// The causal history: the versions that the client had read, which this one replaces. It never contains
+    /// `dot`.
     pub past: VersionVector,
     /// The ID of the client's request, by which retries are recognized.
     pub request: RequestId,
-    /// The timestamp: the wall-clock time of the node that received the request, raised to be later than all versions that the client had read. It only picks a winner under last-write-wins, and in buckets that show one value.
+    /// The timestamp: the wall-clock time of the node that received the request, raised to be later than all
+    /// versions that the client had read. It only picks a winner under last-write-wins, and in buckets that
+    /// show one value.
     pub written_at: WallTime,
     /// What the client wrote.
     pub value: Value,
@@ -62,29 +67,38 @@ pub enum Policy {
     KeepSiblings,
     /// Keep only the version with the latest timestamp. Ties go to the higher dot.
     ///
-    /// **This loses acknowledged writes**: of two concurrent versions, one is dropped. That can be the one that was written later, if its node's clock was behind. But a write never loses to a version that its client had read.
+    /// **This loses acknowledged writes**: of two concurrent versions, one is dropped. That can be the one
+    /// that was written later, if its node's clock was behind. But a write never loses to a version that its
+    /// client had read.
     LastWriteWins,
     /// A planted bug, only for tests: last-write-wins, but ties go to the version that arrived first.
     LastWriteWinsFirstOfEquals,
-    /// Riak's `allow_mult = false`: keep every concurrent version, but show only the one with the latest timestamp.
+    /// Riak's `allow_mult = false`: keep every concurrent version, but show only the one with the latest
+    /// timestamp.
     ///
     /// Ties go to the higher dot. If the winner is a tombstone, the store drops the others.
     ///
-    /// A write replaces all versions that its coordinator has, as if the client had read them. The exception is a forwarded write that finds a version at least as recent. It may have been delayed, and the writer of that version may have read it, so it only replaces the versions in its context.
+    /// A write replaces all versions that its coordinator has, as if the client had read them. The exception
+    /// is a forwarded write that finds a version at least as recent. It may have been delayed, and the writer
+    /// of that version may have read it, so it only replaces the versions in its context.
     ///
-    /// **This loses acknowledged writes**: of two concurrent versions, one is never shown, and the next write replaces both.
+    /// **This loses acknowledged writes**: of two concurrent versions, one is never shown, and the next write
+    /// replaces both.
     OneValue,
 }
 
 /// A hash that identifies the exact set of versions in a state.
 ///
-/// It is the xxh3-128 hash of their dots, in order. Expiries are included, so that repairs spread the tombstone of an expired value.
+/// It is the xxh3-128 hash of their dots, in order. Expiries are included, so that repairs spread the
+/// tombstone of an expired value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(pub u128);
 
 /// The state of one key: its concurrent versions, sorted by dot. It is cheap to clone.
 ///
-/// No version's causal history contains the dot of another. A state is also *closed*: if it covers a dot, as a version or in a history, it covers every earlier dot of the same actor. That is why a version vector can represent a history exactly. States stay closed because nodes only send complete states to each other.
+/// No version's causal history contains the dot of another. A state is also *closed*: if it covers a dot, as
+/// a version or in a history, it covers every earlier dot of the same actor. That is why a version vector can
+/// represent a history exactly. States stay closed because nodes only send complete states to each other.
 ///
 /// ```
 /// # use cartwheel_core::id::{NodeId, RequestId, StoreId};
@@ -115,7 +129,8 @@ pub struct Digest(pub u128);
 pub struct Siblings(Arc<[Version]>);
 
 impl Siblings {
-    /// Creates a state from arbitrary versions. Sorts them, and drops those that another version has replaced.
+    /// Creates a state from arbitrary versions. Sorts them, and drops those that another version has
+    /// replaced.
     pub fn from_versions(mut versions: Vec<Version>) -> Self {
         versions.sort_by_key(|version| version.dot);
         versions.dedup_by_key(|version| version.dot);
@@ -178,7 +193,8 @@ impl Siblings {
         Digest(xxh3_128(dots.as_flattened()))
     }
 
-    /// Returns whether both states have the same versions. This is faster than comparing their [digests](Self::digest).
+    /// Returns whether both states have the same versions. This is faster than comparing their
+    /// [digests](Self::digest).
     pub fn is_same_set(&self, other: &Self) -> bool {
         let [own, theirs] =
             [self, other].map(|state| state.0.iter().map(|version| (version.dot, version.expiry_state())));
@@ -187,7 +203,8 @@ impl Siblings {
 
     /// Returns the versions that a client sees under `policy`.
     ///
-    /// The client must still get the [context](Self::context) of the full state, so that its next write also replaces the hidden versions.
+    /// The client must still get the [context](Self::context) of the full state, so that its next write also
+    /// replaces the hidden versions.
     #[must_use]
     pub fn visible(&self, policy: Policy) -> Self {
         match policy {
@@ -207,7 +224,8 @@ impl Siblings {
         self.versions().iter().map(bytes).sum()
     }
 
-    /// Returns whether there are several values, and their total size exceeds both `bytes_max` and `before`, the earlier size of the key.
+    /// Returns whether there are several values, and their total size exceeds both `bytes_max` and `before`,
+    /// the earlier size of the key.
     ///
     /// A single value is allowed whatever its size, so that a write can always reduce the key to one version.
     pub fn outgrows(&self, before: u64, bytes_max: u64) -> bool {
@@ -226,7 +244,8 @@ impl Siblings {
 
     /// Returns the highest counter of `actor` that this state covers, or 0 if there is none.
     ///
-    /// This includes the clocks of data types, which contain every merged dot even if the causal histories were pruned.
+    /// This includes the clocks of data types, which contain every merged dot even if the causal histories
+    /// were pruned.
     pub fn counter(&self, actor: Actor) -> u64 {
         let highest = |version: &Version| {
             let own = if version.dot.actor == actor { version.dot.counter } else { 0 };
@@ -244,7 +263,8 @@ impl Siblings {
         self.versions().iter().find(|version| version.request == request)
     }
 
-    /// Returns this state with a new `version`. The versions in its causal history are dropped, and the others become its siblings.
+    /// Returns this state with a new `version`. The versions in its causal history are dropped, and the
+    /// others become its siblings.
     ///
     /// The dot must be new. [`Update::Coordinate`](crate::replica::Update::Coordinate) issues such dots.
     ///
@@ -253,7 +273,11 @@ impl Siblings {
     /// Panics if the history of `version` contains its own dot.
     #[must_use]
     pub fn with(&self, version: Version, policy: Policy) -> Self {
-        assert!(!version.past.contains(version.dot), "a write is in its own causal history: {:?}", version.dot);
+        assert!(
+            !version.past.contains(version.dot),
+            "a write is in its own causal history: {:?}",
+            version.dot
+        );
         self.merge(&Self(Arc::new([version])), policy)
     }
 
@@ -264,7 +288,9 @@ impl Siblings {
 
     /// Merges two states of a key, and keeps the versions that neither has replaced.
     ///
-    /// Merging is commutative, associative and idempotent, so the result does not depend on the order in which states arrive. That also holds under last-write-wins, but there the result depends on clocks, and writes are lost.
+    /// Merging is commutative, associative and idempotent, so the result does not depend on the order in
+    /// which states arrive. That also holds under last-write-wins, but there the result depends on clocks,
+    /// and writes are lost.
     #[must_use]
     pub fn merge(&self, other: &Self, policy: Policy) -> Self {
         if Arc::ptr_eq(&self.0, &other.0) || other.is_empty() {
@@ -321,7 +347,8 @@ impl Siblings {
         Self::with_pasts_of_copies(merged, other)
     }
 
-    /// Joins each causal history with that of the copy in `other`, which may have won against versions and attempts that ours has not encountered.
+    /// Joins each causal history with that of the copy in `other`, which may have won against versions and
+    /// attempts that ours has not encountered.
     fn with_pasts_of_copies(mut versions: Vec<Version>, other: &Self) -> Self {
         for ours in &mut versions {
             other.by_dot(ours.dot).into_iter().for_each(|theirs| ours.past.join(&theirs.past));
@@ -329,7 +356,8 @@ impl Siblings {
         Self(Arc::from(versions))
     }
 
-    /// Adds the causal history of each replaced one of `versions` to its successor. A version that has won by timestamp has more in its history than its readers have seen, and those writes must not reappear.
+    /// Adds the causal history of each replaced one of `versions` to its successor. A version that has won by
+    /// timestamp has more in its history than its readers have seen, and those writes must not reappear.
     fn with_pasts_of<'a>(mut self, versions: impl Iterator<Item = &'a Version>) -> Self {
         for replaced in versions.filter(|version| version.past.entries().len() < LONG_PAST_ENTRIES) {
             let is_successor = |version: &Version| version.past.contains(replaced.dot);
@@ -352,7 +380,9 @@ impl Siblings {
         Self::replaced_by_latest(&self.versions().iter().chain(other.versions()))
     }
 
-    /// Returns this state as a store keeps it. If the bucket shows one value and that is a tombstone, the hidden values are dropped. Otherwise they would stay forever, because a deleted key may never be written again.
+    /// Returns this state as a store keeps it. If the bucket shows one value and that is a tombstone, the
+    /// hidden values are dropped. Otherwise they would stay forever, because a deleted key may never be
+    /// written again.
     #[must_use]
     pub(crate) fn without_values_behind_tombstone(self, policy: Policy) -> Self {
         let is_one_of_several = policy == Policy::OneValue && self.0.len() > 1;
@@ -362,12 +392,14 @@ impl Siblings {
         self
     }
 
-    /// Keeps only the latest of `versions`, and adds the others to its causal history. So they do not reappear from a node that was down, even if the bucket keeps siblings by then.
+    /// Keeps only the latest of `versions`, and adds the others to its causal history. So they do not
+    /// reappear from a node that was down, even if the bucket keeps siblings by then.
     fn replaced_by_latest<'a>(versions: &(impl Iterator<Item = &'a Version> + Clone)) -> Self {
         let Some(latest) = versions.clone().max_by_key(|version| (version.written_at, version.dot)) else {
             return Self::default();
         };
-        // If the latest version has replaced one with a long history, it may have pruned that history on purpose.
+        // If the latest version has replaced one with a long history, it may have pruned that history on
+        // purpose.
         let is_pruned = |version: &&Version| {
             version.past.entries().len() >= LONG_PAST_ENTRIES && latest.past.contains(version.dot)
         };

@@ -1,4 +1,5 @@
-//! Restores exported versions after their key was deleted. Under their original dots, they would lose to the tombstone.
+//! Restores exported versions after their key was deleted. Under their original dots, they would lose to the
+//! tombstone.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,9 +11,11 @@ use crate::id::StoreId;
 use crate::time::WallTime;
 
 impl Siblings {
-    /// Returns the values of this state as new versions, which replace this state and survive everything in `deleted`.
+    /// Returns the values of this state as new versions, which replace this state and survive everything in
+    /// `deleted`.
     ///
-    /// The new dots are derived from a hash of both, so they are unique to these versions, and a retry creates no additional siblings.
+    /// The new dots are derived from a hash of both, so they are unique to these versions, and a retry
+    /// creates no additional siblings.
     #[must_use]
     pub fn undeleted(&self, deleted: &Context) -> Self {
         let mut past = self.context().0;

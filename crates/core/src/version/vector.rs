@@ -9,7 +9,8 @@ use crate::time::WallTime;
 
 /// A set of dots, stored as the highest dot of each actor.
 ///
-/// The set contains that dot and all earlier ones of the same actor. This is exact because [states](super::Siblings) are closed: one that covers a dot also covers all earlier dots of its actor.
+/// The set contains that dot and all earlier ones of the same actor. This is exact because
+/// [states](super::Siblings) are closed: one that covers a dot also covers all earlier dots of its actor.
 #[derive(Clone, Default)]
 pub struct VersionVector {
     /// The highest dot of each actor, ordered by actor.
@@ -48,7 +49,8 @@ impl VersionVector {
 
     /// Returns the timestamp of the latest write in the set, or 0 if it is unknown.
     ///
-    /// Only a client's [`Context`](super::Context) has this time. The causal history of a version does not, nor does a context from a node on an earlier release.
+    /// Only a client's [`Context`](super::Context) has this time. The causal history of a version does not,
+    /// nor does a context from a node on an earlier release.
     pub fn latest(&self) -> WallTime {
         self.latest
     }

@@ -1,4 +1,5 @@
-//! Gets of large values, for which one home sends its state and the others send digests. The key's homes are n1, n2 and n3.
+//! Gets of large values, for which one home sends its state and the others send digests. The key's homes are
+//! n1, n2 and n3.
 
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ fn first_letters(cluster: &TestCluster, get: CallId) -> String {
     letters.into_iter().collect()
 }
 
-/// Gets the key from all homes, with `node` as coordinator. Returns the first letters of the values, and the [`replies`].
+/// Gets the key from all homes, with `node` as coordinator. Returns the first letters of the values, and the
+/// [`replies`].
 fn get_from_all(cluster: &mut TestCluster, node: u64) -> (String, (usize, usize)) {
     cluster.log.clear();
     let get = cluster.get(node, Quorum::All);

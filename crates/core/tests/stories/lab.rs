@@ -1,4 +1,5 @@
-//! A small in-memory cluster for tests. Messages are delivered and updates synced immediately, unless a test prevents it.
+//! A small in-memory cluster for tests. Messages are delivered and updates synced immediately, unless a test
+//! prevents it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -73,7 +74,8 @@ pub struct TestCluster {
     pub clock_leads: BTreeMap<u64, Duration>,
     /// Nodes whose outgoing messages are dropped.
     pub silent: BTreeSet<u64>,
-    /// Everything that happened, one line per event, except messages for anti-entropy, membership and failure detection.
+    /// Everything that happened, one line per event, except messages for anti-entropy, membership and failure
+    /// detection.
     pub log: Vec<String>,
 }
 
@@ -95,7 +97,8 @@ pub fn key_in(bucket_type: &[u8], bucket: &[u8]) -> Key {
 
 /// Returns a ring in which the homes of each partition are consecutive nodes, so that tests can predict them.
 fn ring(nodes: u64) -> Ring {
-    let homes = (0..u64::from(PARTITIONS)).flat_map(|first| (first..first + 3).map(|home| NodeId(home % nodes + 1)));
+    let homes =
+        (0..u64::from(PARTITIONS)).flat_map(|first| (first..first + 3).map(|home| NodeId(home % nodes + 1)));
     Ring::from_homes(RingEpoch::FIRST, PARTITIONS, homes.collect(), None).unwrap()
 }
 
@@ -280,7 +283,8 @@ impl TestCluster {
         self.restart(node);
     }
 
-    /// Restarts a node that has run an older release on an empty disk. That release could not read the cluster state, and saved the one with which it would have bootstrapped the cluster itself.
+    /// Restarts a node that has run an older release on an empty disk. That release could not read the
+    /// cluster state, and saved the one with which it would have bootstrapped the cluster itself.
     pub fn upgrade_after_lost_disk(&mut self, node: u64) {
         *self.disks_lost.entry(node).or_default() += 1;
         self.disks.insert(node, BTreeMap::new());

@@ -28,7 +28,8 @@ fn name(number: u32) -> String {
     format!("{number:05}")
 }
 
-/// Writes `count` numbers, each as key and value. Even numbers go to the bucket `carts`, and odd numbers to `orders`.
+/// Writes `count` numbers, each as key and value. Even numbers go to the bucket `carts`, and odd numbers to
+/// `orders`.
 fn fill(cluster: &mut TestCluster, count: u32) {
     for number in 0..count {
         let bucket = if number % 2 == 0 { "carts" } else { "orders" };
@@ -126,7 +127,8 @@ fn other_homes_replace_a_node_that_stops_answering_during_a_listing() {
     assert_eq!(key_texts(&cluster.collect_listing(1, call).unwrap()), even_names(6_000));
 }
 
-/// During the listing, each node that has sent a page to n1 fails before the next one. It comes back once another node has taken over.
+/// During the listing, each node that has sent a page to n1 fails before the next one. It comes back once
+/// another node has taken over.
 #[test]
 #[ignore = "second tier: slow"]
 fn homes_that_fail_one_after_the_other_do_not_end_a_listing() {

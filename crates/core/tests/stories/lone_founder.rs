@@ -11,7 +11,8 @@ use cartwheel_core::{AdminOp, Quorum};
 use crate::LONG;
 use crate::lab::TestCluster;
 
-/// n1 bootstrapped a cluster that has grown to three members. It has been down for a while, and restarts on an empty disk.
+/// n1 bootstrapped a cluster that has grown to three members. It has been down for a while, and restarts on
+/// an empty disk.
 fn after_the_loss_of_its_disk() -> TestCluster {
     let mut cluster = TestCluster::of_one();
     cluster.put(1, "milk", Context::EMPTY);

@@ -124,8 +124,8 @@ fn a_write_during_the_delivery_of_a_hint_keeps_the_hint() {
     assert_eq!(held, ["bread", "milk"]);
 }
 
-/// A forged context can claim to have seen dots of actors that the node has not created yet. The node and the key must
-/// remain usable.
+/// A forged context can claim to have seen dots of actors that the node has not created yet. The node and the
+/// key must remain usable.
 #[test]
 fn a_forged_context_does_not_block_later_writes() {
     let mut cluster = TestCluster::new(5);
@@ -134,7 +134,8 @@ fn a_forged_context_does_not_block_later_writes() {
     let actor = dot(&cluster, first).actor;
     let next_ones = (1..=100).map(|after| Actor { sequence: actor.sequence + after, ..actor });
     let claimed = |counter| next_ones.clone().map(move |actor| Dot { actor, counter });
-    // This context also contains a dot of n1's current actor. It looks as if n1 had forgotten that dot, so n1 has to retire the actor.
+    // This context also contains a dot of n1's current actor. It looks as if n1 had forgotten that dot, so n1
+    // has to retire the actor.
     let seen = |counter| Context(claimed(counter).chain([Dot { actor, counter }]).collect());
     for counter in [u64::MAX, u64::MAX - 1, Dot::COUNTER_MAX, Dot::COUNTER_MAX - 1] {
         let forged = cluster.put(1, "forged", seen(counter));

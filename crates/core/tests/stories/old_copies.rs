@@ -52,7 +52,10 @@ fn a_stale_copy_that_starts_before_its_peers_spreads_nothing() {
     cluster.cut.clear();
     let read = cluster.get(2, Quorum::All);
     cluster.advance(LONG);
-    assert!(cluster.reply(read).unwrap().as_ref().is_err(), "the stale copy must not count towards the quorum");
+    assert!(
+        cluster.reply(read).unwrap().as_ref().is_err(),
+        "the stale copy must not count towards the quorum"
+    );
     assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [0, 0, 0]);
 }
 

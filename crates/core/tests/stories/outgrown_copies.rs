@@ -14,7 +14,8 @@ use crate::lab::TestCluster;
 /// A tombstone without retention is reaped within this time.
 const REAPING: Duration = Duration::from_secs(50);
 
-/// A cluster grows to four nodes and N = 3. Some founding members then come back on snapshots from before that, and are cut off for a while.
+/// A cluster grows to four nodes and N = 3. Some founding members then come back on snapshots from before
+/// that, and are cut off for a while.
 #[derive(Clone, Copy, Debug)]
 struct Story {
     founders: u64,

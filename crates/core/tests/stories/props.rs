@@ -20,8 +20,8 @@ fn cluster_with(props: Props) -> TestCluster {
     cluster
 }
 
-/// Writes `bread` through n1, and a little later `eggs` through n2. The two nodes cannot reach each other, but both
-/// reach n3.
+/// Writes `bread` through n1, and a little later `eggs` through n2. The two nodes cannot reach each other,
+/// but both reach n3.
 fn write_on_both_sides(cluster: &mut TestCluster) {
     let one = || WriteOptions { w: Quorum::One, ..WriteOptions::default() };
     cluster.cut.insert(2);
@@ -57,8 +57,8 @@ fn without_allow_mult_a_put_without_context_replaces_the_versions_of_its_coordin
     assert_eq!(cluster.disk(3).0, ["eggs"], "hidden versions do not accumulate");
 }
 
-/// The homes do not answer. Node n4 notices this while the first put waits for them, so it coordinates the second put
-/// before the first.
+/// The homes do not answer. Node n4 notices this while the first put waits for them, so it coordinates the
+/// second put before the first.
 #[test]
 fn without_allow_mult_a_delayed_put_keeps_the_time_of_its_request() {
     let mut cluster = cluster_with(Props { allow_mult: Some(false), ..Props::default() });

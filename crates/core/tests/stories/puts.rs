@@ -179,7 +179,8 @@ fn no_other_node_gets_a_put_that_the_hung_disk_may_still_apply() {
     }
 }
 
-/// Each value would wait in the first node's memory, so other nodes coordinate the puts from the start. If there is no other node, the puts are rejected.
+/// Each value would wait in the first node's memory, so other nodes coordinate the puts from the start. If
+/// there is no other node, the puts are rejected.
 #[test]
 fn a_node_takes_no_more_puts_while_too_many_values_wait_for_its_disk() {
     let mut cluster = TestCluster::new(5);

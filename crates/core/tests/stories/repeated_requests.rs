@@ -178,7 +178,8 @@ fn a_retried_update_of_a_data_type_is_applied_once() {
     assert_eq!(cluster.count_events(|event| matches!(event, Event::RequestRepeated { .. })), 1);
 }
 
-/// If the coordinator forgot a put that timed out, a retry would bring the overwritten value back as a sibling.
+/// If the coordinator forgot a put that timed out, a retry would bring the overwritten value back as a
+/// sibling.
 #[test]
 fn retrying_a_put_that_timed_out_does_not_undo_a_later_write() {
     let mut cluster = TestCluster::new(3);

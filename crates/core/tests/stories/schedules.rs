@@ -50,7 +50,8 @@ const EXPIRY: Story = Story::new(
     ],
 );
 
-/// Asserts that no schedule violates a guarantee, and that a single fault needs no exemption other than `known`.
+/// Asserts that no schedule violates a guarantee, and that a single fault needs no exemption other than
+/// `known`.
 #[expect(clippy::print_stdout, reason = "the docs take their counts from this output")]
 fn check(story: Story, known: Option<Exemption>) {
     let max: usize = std::env::var("CARTWHEEL_DEVIATIONS").map_or(2, |text| text.parse().unwrap());

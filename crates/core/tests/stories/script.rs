@@ -1,8 +1,8 @@
 //! The runner for golden scripts: text files with commands for a small cluster, and their expected output.
 //!
-//! A script consists of blocks: some commands, a line `----`, and everything that happened because of them. Lines that
-//! start with `#` are comments. `UPDATE_SCRIPTS=1 cargo test` writes the current output to the files, so that changes
-//! can be reviewed as a diff.
+//! A script consists of blocks: some commands, a line `----`, and everything that happened because of them.
+//! Lines that start with `#` are comments. `UPDATE_SCRIPTS=1 cargo test` writes the current output to the
+//! files, so that changes can be reviewed as a diff.
 //!
 //! ```text
 //! nodes 5                     starts five nodes; the homes of the key are n1 n2 n3, and its fallbacks are n4 n5
@@ -77,8 +77,9 @@ impl ScriptRunner {
             return String::new();
         }
         let cluster = self.cluster.as_mut().expect("a script begins with `nodes`");
-        let node =
-            |index: usize| words[index].strip_prefix('n').and_then(|n| n.parse().ok()).expect("a node, like n1");
+        let node = |index: usize| {
+            words[index].strip_prefix('n').and_then(|n| n.parse().ok()).expect("a node, like n1")
+        };
         let mut state = String::new();
         match words[..] {
             ["put", _, value] => self.calls.push(cluster.put(node(1), leak(value), Context::EMPTY)),

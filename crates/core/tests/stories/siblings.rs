@@ -48,8 +48,8 @@ fn a_put_without_context_is_refused_beyond_the_limit_and_one_with_context_is_acc
     (1..=3).for_each(|home| assert_eq!(cluster.disk(home).0.len(), 1, "n{home}"));
 }
 
-/// Each side of a partition accepts writes up to the limit. All of them were acknowledged, so the homes must keep all
-/// of them after the partition.
+/// Each side of a partition accepts writes up to the limit. All of them were acknowledged, so the homes must
+/// keep all of them after the partition.
 #[test]
 fn homes_accept_siblings_beyond_the_limit_from_each_other() {
     let mut cluster = cluster_with_sibling_limit(5);
@@ -77,8 +77,10 @@ fn a_set_stops_growing_at_its_limit_but_merges_beyond_it_and_can_shrink() {
     (1..=5).for_each(|node| cluster.restart(node));
     cluster.advance(LONG);
     let change = |cluster: &mut TestCluster, node, add: &'static str, remove: &[&'static str]| {
-        let op =
-            Op::Set(SetOp { adds: vec![add.into()], removes: remove.iter().map(|&name| name.into()).collect() });
+        let op = Op::Set(SetOp {
+            adds: vec![add.into()],
+            removes: remove.iter().map(|&name| name.into()).collect(),
+        });
         let call = cluster.ask_key(
             node,
             key(),

@@ -26,7 +26,9 @@ fn two_nodes_with_new_disks_do_not_answer_each_other_forever() {
     assert_eq!((cluster.disk(1).0, cluster.disk(2).0), (vec!["milk".into()], vec!["milk".into()]));
 }
 
-/// A founding member with an empty disk assumes the ring with which its own release would bootstrap the cluster. It must not mistake its own cluster for a foreign one, even if it first meets other nodes that have lost their disks too.
+/// A founding member with an empty disk assumes the ring with which its own release would bootstrap the
+/// cluster. It must not mistake its own cluster for a foreign one, even if it first meets other nodes that
+/// have lost their disks too.
 #[test]
 fn founders_that_lost_their_disks_find_a_cluster_that_an_earlier_release_bootstrapped() {
     let mut cluster = TestCluster::of_earlier_release(3);
@@ -49,7 +51,8 @@ fn founders_that_lost_their_disks_find_a_cluster_that_an_earlier_release_bootstr
     }
 }
 
-/// The older release cannot read the cluster state, so it waits, and saves the first ring that it would create.
+/// The older release cannot read the cluster state, so it waits, and saves the first ring that it would
+/// create.
 #[test]
 fn a_node_that_ran_an_earlier_release_on_an_empty_disk_returns_to_its_cluster() {
     let mut cluster = TestCluster::new(5);
@@ -104,7 +107,9 @@ fn a_node_with_a_new_disk_and_a_new_address_publishes_the_new_address() {
     assert!(contact.address.starts_with("new"), "{contact:?}");
 }
 
-/// Another home is unreachable, so the node cannot recover all its data. A restart in the meantime must not make it count as caught up, because its "not found" would then count towards quorums. The test repeats this for a second loss.
+/// Another home is unreachable, so the node cannot recover all its data. A restart in the meantime must not
+/// make it count as caught up, because its "not found" would then count towards quorums. The test repeats
+/// this for a second loss.
 #[test]
 fn a_lost_disk_is_remembered_over_a_restart_until_all_data_is_recovered() {
     let mut cluster = TestCluster::new(3);
@@ -124,7 +129,9 @@ fn a_lost_disk_is_remembered_over_a_restart_until_all_data_is_recovered() {
     }
 }
 
-/// n3 is fetching the data of its lost disk when n2, the only node that still has it, restarts. n2 answers no reads until it is serving again. n3 must retry rather than continue without the data, or it would count as caught up, and the next node could discard its own data.
+/// n3 is fetching the data of its lost disk when n2, the only node that still has it, restarts. n2 answers no
+/// reads until it is serving again. n3 must retry rather than continue without the data, or it would count as
+/// caught up, and the next node could discard its own data.
 #[test]
 fn a_home_that_fetches_lost_data_asks_a_restarted_node_again() {
     let mut cluster = TestCluster::new(3);

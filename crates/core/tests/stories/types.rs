@@ -92,8 +92,8 @@ fn cluster_with_type(datatype: Datatype) -> TestCluster {
     cluster
 }
 
-/// A set was changed by many actors, and one home still has an old version of it. The set is then deleted or replaced
-/// by a plain value, and deleted again. The old version must not return.
+/// A set was changed by many actors, and one home still has an old version of it. The set is then deleted or
+/// replaced by a plain value, and deleted again. The old version must not return.
 #[test]
 fn a_deleted_set_does_not_return_after_changes_by_many_actors() {
     for value in [Value::Tombstone, Value::Data("plain".into())] {
@@ -116,7 +116,8 @@ fn a_deleted_set_does_not_return_after_changes_by_many_actors() {
     }
 }
 
-/// The elements of a gset have no dots, so only the causal histories of later versions show that an old version was deleted.
+/// The elements of a gset have no dots, so only the causal histories of later versions show that an old
+/// version was deleted.
 #[test]
 fn the_elements_of_a_deleted_gset_do_not_return_after_changes_by_many_actors() {
     let mut cluster = cluster_with_type(Datatype::Gset);
@@ -199,7 +200,8 @@ fn a_driver_is_told_when_the_metadata_has_changed() {
     assert_eq!(cluster.status(1).cluster().metadata_of(b"user"), None);
 }
 
-/// The driver admitted these clients according to the users that it knew of. With a new disk, it knows of none.
+/// The driver admitted these clients according to the users that it knew of. With a new disk, it knows of
+/// none.
 #[test]
 fn requests_during_a_start_are_refused_if_the_users_have_changed() {
     let mut cluster = TestCluster::new(5);

@@ -114,7 +114,8 @@ fn a_changed_byte_is_detected_and_damages_only_its_frame() {
         let at = at % file.len();
         file[at] ^= by.max(1);
         match read(&file) {
-            // Every input that is read was written. Only one frame (two inputs) is lost, unless the changed byte is in a frame's length.
+            // Every input that is read was written. Only one frame (two inputs) is lost, unless the changed
+            // byte is in a frame's length.
             Ok((some, lost)) => !lost.is_empty() && some.iter().all(|one| all.contains(one)),
             Err(error) => error.lines().count() == 1,
         }
@@ -167,7 +168,8 @@ fn a_segment_contains_each_large_value_once() {
     assert!(file.len() < 2 * once.len(), "{} and {} bytes", file.len(), once.len());
     assert_eq!(read(&file), Ok((number_inputs(&inputs), Vec::new())));
 
-    // The second frame contains the last two values. If it is damaged, the later frames contain only their hashes.
+    // The second frame contains the last two values. If it is damaged, the later frames contain only their
+    // hashes.
     let mut damaged = file;
     damaged[once.len() - 1] ^= 1;
     let (some, lost) = read(&damaged).expect("the header is intact");

@@ -59,7 +59,10 @@ fn boots_with_large_data_types_re_execute() {
         let run =
             record_simulation(&swarm::large_data_types(seed), seed, values, UNLIMITED, &mut |_, _| None);
         let outcomes: Vec<Outcome> = boots(&run).iter().map(execute_again).collect();
-        assert!(outcomes.iter().all(|outcome| outcome.is_equal() && outcome.notes.is_empty()), "seed {seed}: {outcomes:?}");
+        assert!(
+            outcomes.iter().all(|outcome| outcome.is_equal() && outcome.notes.is_empty()),
+            "seed {seed}: {outcomes:?}"
+        );
         assert_eq!(outcomes.iter().map(|outcome| outcome.executed).sum::<u64>(), run.inputs);
     }
 }

@@ -4,7 +4,8 @@ use core::ops::Range;
 use super::sparse_bytes::SparseBytes;
 use crate::format::PAGE_BYTES;
 
-/// The contents of a file. Pages are shared between all directory states that include the write that produced them.
+/// The contents of a file. Pages are shared between all directory states that include the write that produced
+/// them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     /// All pages except the last one are full.

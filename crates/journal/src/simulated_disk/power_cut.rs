@@ -4,7 +4,8 @@ use alloc::vec::Vec;
 use super::{Change, SECTOR, SparseBytes};
 use crate::format::PAGE_BYTES;
 
-/// Which unsynced changes survive a power cut. `AllBut` and `Only` take the zero-based index of a change, clamped to the last one.
+/// Which unsynced changes survive a power cut. `AllBut` and `Only` take the zero-based index of a change,
+/// clamped to the last one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PowerCut {
     All,
@@ -28,7 +29,8 @@ pub enum PowerCut {
 }
 
 impl PowerCut {
-    /// Picks a random power cut for `unsynced` changes. `draw` must return a random number below its argument.
+    /// Picks a random power cut for `unsynced` changes. `draw` must return a random number below its
+    /// argument.
     pub fn draw(unsynced: usize, mut draw: impl FnMut(usize) -> usize) -> Self {
         let kind = draw(13);
         let place = draw(unsynced.max(1));
@@ -53,7 +55,12 @@ impl PowerCut {
     pub(super) fn surviving(self, changes: &[Change]) -> Vec<Change> {
         let last = changes.len().saturating_sub(1);
         let select = |survives: &dyn Fn(usize) -> bool| {
-            changes.iter().enumerate().filter(|(index, _)| survives(*index)).map(|(_, change)| change.clone()).collect()
+            changes
+                .iter()
+                .enumerate()
+                .filter(|(index, _)| survives(*index))
+                .map(|(_, change)| change.clone())
+                .collect()
         };
         match self {
             Self::All => changes.to_vec(),
@@ -121,7 +128,8 @@ impl Rng {
         mixed ^ (mixed >> 31)
     }
 
-    /// A change survives intact with probability 1/3. With the same probability, a write survives in part, each sector with probability 1/2.
+    /// A change survives intact with probability 1/3. With the same probability, a write survives in part,
+    /// each sector with probability 1/2.
     fn survivors_of(&mut self, change: &Change) -> Vec<Change> {
         match (self.next() % 3, change) {
             (0, _) => vec![change.clone()],

@@ -13,7 +13,8 @@ static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
 
 /// A cheaply cloned byte string that omits the zeros in the middle of its pages.
 ///
-/// A simulated journal writes a full page for just a few bytes: a header at the start, the same header at the end, and zeros in between.
+/// A simulated journal writes a full page for just a few bytes: a header at the start, the same header at the
+/// end, and zeros in between.
 #[derive(Clone, Debug)]
 pub(super) enum SparseBytes {
     /// At most one page, with only zeros between `head` and `tail`. Needs no allocation.

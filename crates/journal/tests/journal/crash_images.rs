@@ -1,4 +1,5 @@
-//! Power cuts after any operation, even during recovery from the previous cut. No synced batch may be lost, and a power cut must never be reported as disk corruption.
+//! Power cuts after any operation, even during recovery from the previous cut. No synced batch may be lost,
+//! and a power cut must never be reported as disk corruption.
 
 use cartwheel_journal::Journal;
 use cartwheel_journal::simulated_disk::{Directory, PowerCut};
@@ -28,7 +29,8 @@ fn synced_batches_survive_failed_syncs_and_full_disks_before_a_power_cut() {
     }
 }
 
-/// Runs a program that crashes [`CUTS`] times, usually from a power cut. `prepare` can inject disk faults before each run.
+/// Runs a program that crashes [`CUTS`] times, usually from a power cut. `prepare` can inject disk faults
+/// before each run.
 fn survives_cuts(seed: u64, prepare: impl Fn(&mut Directory, &mut Rng)) {
     let mut rng = Rng(seed);
     let mut model = Model::default();
@@ -45,7 +47,8 @@ fn survives_cuts(seed: u64, prepare: impl Fn(&mut Directory, &mut Rng)) {
             model.synced = model.synced.max(journal.last_sequence());
             write_until_failure(&mut journal, &mut model, &mut rng);
         }
-        // One time in four, only the process is killed, so the next process sees writes that may not be on disk.
+        // One time in four, only the process is killed, so the next process sees writes that may not be on
+        // disk.
         directory = journal.files().clone();
         if rng.below(4) > 0 {
             directory =

@@ -1,4 +1,5 @@
-//! Bit flips in every field of every format, zeroed pages, and truncated or deleted files. The journal must report every missing batch.
+//! Bit flips in every field of every format, zeroed pages, and truncated or deleted files. The journal must
+//! report every missing batch.
 
 use std::collections::BTreeSet;
 
@@ -203,7 +204,11 @@ fn replay_and_report_stay_exact_under_repeated_damage() {
             let mut read = Vec::new();
             let take = |sequence, payload: &[u8]| read.push((sequence, payload.to_vec()));
             let (opened, report) = Journal::open(directory, 0, salt, take).expect("the journal opens");
-            assert_eq!(read, Vec::from_iter(intact.iter().map(|&sequence| (sequence, payload_of(sequence)))), "seed {seed}");
+            assert_eq!(
+                read,
+                Vec::from_iter(intact.iter().map(|&sequence| (sequence, payload_of(sequence)))),
+                "seed {seed}"
+            );
             let reported = report.damaged.iter().flat_map(|(from, through)| *from..=*through);
             assert_eq!(BTreeSet::from_iter(reported), unhandled, "seed {seed}");
             assert_eq!((report.lost_segments, report.torn), (Vec::new(), None), "seed {seed}");

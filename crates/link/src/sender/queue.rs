@@ -141,7 +141,8 @@ impl Queue {
         }
     }
 
-    /// Appends `entry`, unless it duplicates a large message in the lane. The core retries slow requests, and a second copy would only delay the next message.
+    /// Appends `entry`, unless it duplicates a large message in the lane. The core retries slow requests, and
+    /// a second copy would only delay the next message.
     fn append(&mut self, lane: Lane, entry: Entry) {
         if lane.class() > 0 && self.lane(lane).iter().any(|other| other.message == entry.message) {
             self.discard(&entry, DropCause::Repetition);
@@ -150,7 +151,8 @@ impl Queue {
         }
     }
 
-    /// If a limit is exceeded, returns the lane whose oldest unsent message must be dropped. That message's request has waited longest, and will time out first.
+    /// If a limit is exceeded, returns the lane whose oldest unsent message must be dropped. That message's
+    /// request has waited longest, and will time out first.
     fn next_victim(&self) -> Option<(Lane, DropCause)> {
         let has_too_many_bytes = self.has_too_many_bytes();
         if !has_too_many_bytes && self.len <= self.limits.messages_max {
@@ -167,7 +169,8 @@ impl Queue {
         Some((lane, if has_too_many_bytes { DropCause::TooManyBytes } else { DropCause::TooManyMessages }))
     }
 
-    /// Returns whether the byte limit is exceeded. The largest message does not count, so that a state of any size gets through.
+    /// Returns whether the byte limit is exceeded. The largest message does not count, so that a state of any
+    /// size gets through.
     fn has_too_many_bytes(&self) -> bool {
         let Some(excess) = self.values.bytes().checked_sub(self.limits.bytes_max) else { return false };
         let waiting = self.lanes.iter().flatten().filter(|entry| entry.transfer.is_none());

@@ -153,7 +153,9 @@ impl Stream {
         !rest.has_remaining()
     }
 
-    /// Appends the first message of `lane`, framed unless it will be chunked. Returns `None` if the message was moved to another lane or dropped instead, which can happen because its exact size is known only after encoding.
+    /// Appends the first message of `lane`, framed unless it will be chunked. Returns `None` if the message
+    /// was moved to another lane or dropped instead, which can happen because its exact size is known only
+    /// after encoding.
     fn encode_first(&mut self, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> Option<Encoded> {
         let entry = &queue.lane(lane)[0];
         let mut amendments = self.amendments.as_mut().filter(|_| AmendmentWriter::amends(&entry.message));
@@ -206,7 +208,8 @@ impl Stream {
         None
     }
 
-    /// Tells both cores which of their requests are waiting. Call this after sending part of a large message, if more remains.
+    /// Tells both cores which of their requests are waiting. Call this after sending part of a large message,
+    /// if more remains.
     fn report(&mut self, now: Instant, queue: &mut Queue, out: &mut BytesMut) {
         let is_first = self.unreported_since.is_none();
         let since = self.unreported_since.get_or_insert(now);
@@ -225,7 +228,8 @@ impl Stream {
                 }
             }
         }
-        // The first bytes prove nothing about the peer, because the socket and the window had room for them anyway.
+        // The first bytes prove nothing about the peer, because the socket and the window had room for them
+        // anyway.
         if !is_first {
             queue.events.push_back(Event::Report(LinkMessage::InTransit { ops: own }));
         }

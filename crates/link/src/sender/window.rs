@@ -1,6 +1,8 @@
-//! The congestion window. It limits the chunks in flight so that no long queue builds up in the sockets or the network, where small messages would have to wait behind it regardless of priority.
+//! The congestion window. It limits the chunks in flight so that no long queue builds up in the sockets or
+//! the network, where small messages would have to wait behind it regardless of priority.
 //!
-//! As in FAST TCP, the window is scaled once per round trip by the ratio of the target round-trip time to the measured one.
+//! As in FAST TCP, the window is scaled once per round trip by the ratio of the target round-trip time to the
+//! measured one.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -29,7 +31,8 @@ pub(super) struct Window {
     acknowledged: u64,
     /// The round-trip time without any queueing caused by this link.
     base: Duration,
-    /// The number of the chunk that filled the window. Only its round trip reflects the queueing caused by a full window.
+    /// The number of the chunk that filled the window. Only its round trip reflects the queueing caused by a
+    /// full window.
     measured_frame: Option<u64>,
 }
 
@@ -99,7 +102,8 @@ impl Window {
 
     fn adjust(&mut self, round_trip: Duration) {
         if self.bytes == self.bytes_min && round_trip > self.base + 2 * DELAY_MAX {
-            // No link targets a delay this long, so it comes from other traffic or a longer route. Backing off would starve this link.
+            // No link targets a delay this long, so it comes from other traffic or a longer route. Backing
+            // off would starve this link.
             self.base = round_trip;
         }
         let delay = (self.base / 4).clamp(DELAY_MIN, DELAY_MAX);

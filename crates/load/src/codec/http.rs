@@ -60,8 +60,9 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
     let mut head = httparse::Response::new(&mut fields);
     let parsed = head.parse(incoming).map_err(|error| format!("invalid HTTP: {error}"))?;
     let httparse::Status::Complete(head_bytes) = parsed else { return Ok(None) };
-    let field =
-        |name: &str| head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value);
+    let field = |name: &str| {
+        head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name)).map(|header| header.value)
+    };
     let status = head.code.unwrap_or(0);
     let rest = &incoming[head_bytes..];
     let body_bytes = if matches!(request, Request::Head { .. }) || matches!(status, 204 | 304) {
@@ -71,7 +72,11 @@ pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Respo
     } else {
         let length = field("content-length").ok_or("response has no Content-Length")?;
         let length = std::str::from_utf8(length).ok().and_then(|text| text.parse().ok());
-        Some(length.filter(|bytes| *bytes <= RESPONSE_BYTES_MAX).ok_or("response has an invalid Content-Length")?)
+        Some(
+            length
+                .filter(|bytes| *bytes <= RESPONSE_BYTES_MAX)
+                .ok_or("response has an invalid Content-Length")?,
+        )
     };
     let Some(body) = body_bytes.and_then(|bytes| rest.get(..bytes)) else { return Ok(None) };
     let context = field("x-riak-vclock").map(Bytes::copy_from_slice);

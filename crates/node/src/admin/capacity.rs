@@ -1,6 +1,8 @@
 //! Estimates of the disk space that a ring change needs on each node. This module has no side effects.
 //!
-//! Keys are spread evenly over partitions, so a partition's size is a member's data size divided by its partition count. A node drops a partition only after the change, so it needs room for its old and new partitions at the same time.
+//! Keys are spread evenly over partitions, so a partition's size is a member's data size divided by its
+//! partition count. A node drops a partition only after the change, so it needs room for its old and new
+//! partitions at the same time.
 
 mod survey;
 #[cfg(test)]
@@ -17,7 +19,8 @@ use serde::{Deserialize, Serialize};
 use crate::admin::cluster::Names;
 use crate::admin::disk::DiskReport;
 
-/// The percentage of its capacity above which a growing node is nearly full. The remainder is the margin for estimation error.
+/// The percentage of its capacity above which a growing node is nearly full. The remainder is the margin for
+/// estimation error.
 const NEARLY_FULL_PERCENT: u64 = 85;
 
 /// How many partitions a node holds at each stage of a ring change.
@@ -35,7 +38,8 @@ pub struct Holding {
 }
 
 impl Holding {
-    /// Returns each node's holding for the change to `ring`, which is either the cluster's current ring or a planned one.
+    /// Returns each node's holding for the change to `ring`, which is either the cluster's current ring or a
+    /// planned one.
     pub(crate) fn of_all(cluster: &Cluster, ring: &Ring) -> BTreeMap<NodeId, Self> {
         let n = ring.n_of_sets().into_iter().fold(cluster.n, u8::max);
         let mut holdings: BTreeMap<NodeId, Self> = BTreeMap::new();
@@ -156,7 +160,8 @@ impl SpaceReport {
         self.disk.filter(|_| !self.recovering)?.data_bytes.checked_div(self.holding.now)
     }
 
-    /// Returns whether the node holds only complete partitions, none of them from a change that could still be cancelled.
+    /// Returns whether the node holds only complete partitions, none of them from a change that could still
+    /// be cancelled.
     fn is_at_rest(&self) -> bool {
         !self.recovering && self.holding.fetched + self.holding.fetching == 0
     }
@@ -178,7 +183,8 @@ impl SpaceReport {
 impl DiskSpace {
     fn of(report: &DiskReport) -> Option<Self> {
         let data_bytes = report.data_bytes?;
-        // Deleted bytes are counted before compression. A store that is more than a quarter deleted values is compacted within a minute.
+        // Deleted bytes are counted before compression. A store that is more than a quarter deleted values is
+        // compacted within a minute.
         let deleted_bytes = report.deleted_bytes.min(data_bytes / 4);
         Some(Self {
             data_bytes: data_bytes - deleted_bytes,

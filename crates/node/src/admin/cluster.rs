@@ -1,4 +1,5 @@
-//! The cluster part of the admin API: reports, and the changes that operators request. This module has no side effects.
+//! The cluster part of the admin API: reports, and the changes that operators request. This module has no
+//! side effects.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -17,7 +18,8 @@ use crate::peers::contact::Addresses;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterReport {
     pub cluster: String,
-    /// A hexadecimal number that distinguishes clusters with the same name. Assigned shortly after the cluster is bootstrapped.
+    /// A hexadecimal number that distinguishes clusters with the same name. Assigned shortly after the
+    /// cluster is bootstrapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<String>,
     pub node: String,
@@ -49,7 +51,8 @@ pub struct RingReport {
     pub owners: Vec<String>,
     /// The owners after the current ring change.
     pub next_owners: Option<Vec<String>>,
-    /// The homes that clients read from, for each partition, owner first. Empty in reports from earlier releases.
+    /// The homes that clients read from, for each partition, owner first. Empty in reports from earlier
+    /// releases.
     #[serde(default)]
     pub homes: Vec<Vec<String>>,
 }
@@ -70,8 +73,8 @@ pub struct MemberReport {
     pub weight: u16,
     /// The failure domain: members of one zone can fail together.
     pub zone: String,
-    /// The member's state as seen by the reporting node: `self`, `alive`, `unheard`, `suspected`, `down`, or `-` if it is
-    /// not an active member.
+    /// The member's state as seen by the reporting node: `self`, `alive`, `unheard`, `suspected`, `down`, or
+    /// `-` if it is not an active member.
     pub seen: String,
     pub owns: usize,
     /// The number of partitions that the member will own after the current ring change.
@@ -100,16 +103,19 @@ pub struct TransferReport {
 pub struct ChangeReport {
     pub node: String,
     pub change: ChangeKind,
-    /// The weight that `join` or `set` assigns. Defaults to 1 for `join`, and to the current weight for `set`.
+    /// The weight that `join` or `set` assigns. Defaults to 1 for `join`, and to the current weight for
+    /// `set`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<u16>,
-    /// The zone that `join` or `set` assigns. Defaults to no zone for `join`, and to the current zone for `set`.
+    /// The zone that `join` or `set` assigns. Defaults to no zone for `join`, and to the current zone for
+    /// `set`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     /// The name of the replacement node in a `replace`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub with: Option<String>,
-    /// Whether the replaced member is dead, in which case its replacement fetches the data from the other homes.
+    /// Whether the replaced member is dead, in which case its replacement fetches the data from the other
+    /// homes.
     #[serde(default)]
     pub dead: bool,
 }
@@ -136,7 +142,8 @@ pub struct PlanReport {
     pub changes: Vec<ChangeReport>,
     pub moves: Vec<MoveReport>,
     pub balance: Vec<BalanceReport>,
-    /// The number of partition replicas that new homes have to fetch. Each partition has N homes, including its owner.
+    /// The number of partition replicas that new homes have to fetch. Each partition has N homes, including
+    /// its owner.
     pub copies: usize,
     /// The number of partitions whose homes are all declared dead.
     #[serde(default)]
@@ -173,7 +180,8 @@ pub struct BalanceReport {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommitRequest {
-    /// The [`PlanReport::plan`] that the operator reviewed. The node commits exactly this plan or nothing. If `None`, it commits whatever is staged.
+    /// The [`PlanReport::plan`] that the operator reviewed. The node commits exactly this plan or nothing. If
+    /// `None`, it commits whatever is staged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
     /// Whether to commit even if the change must wait for an unreachable node, or the data will not fit.
@@ -449,7 +457,8 @@ impl ChangeReport {
     }
 }
 
-/// Converts a core error into an `AdminError` that refers to nodes by name. `requested` is the change that the operator tried to stage.
+/// Converts a core error into an `AdminError` that refers to nodes by name. `requested` is the change that
+/// the operator tried to stage.
 pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&ChangeReport>) -> AdminError {
     let names = Names(cluster);
     let kind = match error {

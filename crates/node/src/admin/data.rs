@@ -1,4 +1,5 @@
-//! The requests and responses under `/cartwheel/data/`, and the lines of an export file. This module has no side effects.
+//! The requests and responses under `/cartwheel/data/`, and the lines of an export file. This module has no
+//! side effects.
 
 use std::fmt::{self, Write};
 
@@ -20,7 +21,8 @@ pub const KEYS_PER_REQUEST_MAX: usize = 512;
 /// Large enough for the largest record in base64.
 pub const LINE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 3 * 4;
 
-/// Bytes supplied by a client. Serialized to JSON as a string if they are UTF-8, and as `{"base64": "..."}` otherwise.
+/// Bytes supplied by a client. Serialized to JSON as a string if they are UTF-8, and as `{"base64": "..."}`
+/// otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "JsonBytes", into = "JsonBytes")]
 pub struct UserBytes(pub Vec<u8>);
@@ -64,7 +66,9 @@ impl UserBytes {
     }
 }
 
-/// Escapes control characters and invalid UTF-8, so that the text cannot control a terminal. `{:#}` keeps line feeds and tabs. Without `#`, backslashes are doubled in any text that needs escapes, so that it can be parsed back.
+/// Escapes control characters and invalid UTF-8, so that the text cannot control a terminal. `{:#}` keeps
+/// line feeds and tabs. Without `#`, backslashes are doubled in any text that needs escapes, so that it can
+/// be parsed back.
 impl fmt::Display for UserBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let keeps_backslashes =
@@ -152,7 +156,8 @@ pub struct KeyLine {
     pub key: UserBytes,
     /// The versions in the store's encoding, in base64, so that no field is lost.
     pub versions: String,
-    /// The checksum of the encoded versions. Replicas compare only dots, so they would never detect a different value under the same dot.
+    /// The checksum of the encoded versions. Replicas compare only dots, so they would never detect a
+    /// different value under the same dot.
     pub crc32c: u32,
 }
 
@@ -246,7 +251,8 @@ pub enum ImportOutcome {
     /// The key was deleted later, and stays deleted.
     Deleted,
     Undeleted,
-    /// Only returned if the request has the query `expired=true`. Other callers may not understand it, and get `Deleted` instead.
+    /// Only returned if the request has the query `expired=true`. Other callers may not understand it, and
+    /// get `Deleted` instead.
     Expired,
     Refused(String),
 }

@@ -41,21 +41,24 @@ pub struct DiskReport {
     /// When the last scrub finished, in seconds since the Unix epoch.
     pub scrubbed_at: Option<u64>,
     pub compactions: Rounds,
-    /// The number of keys with a value; `tombstones` counts those with only tombstones. Both are `None` until the node has scanned all its partitions after startup.
+    /// The number of keys with a value; `tombstones` counts those with only tombstones. Both are `None` until
+    /// the node has scanned all its partitions after startup.
     #[serde(default)]
     pub keys: Option<u64>,
     #[serde(default)]
     pub tombstones: Option<u64>,
 }
 
-/// The sequence numbers of the last scrub or compaction to start and to finish. They restart at 1 whenever the store is opened.
+/// The sequence numbers of the last scrub or compaction to start and to finish. They restart at 1 whenever
+/// the store is opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rounds {
     pub begun: u64,
     pub ended: u64,
 }
 
-/// The response to a scrub or compaction request. The operation is complete once [`Rounds::ended`] reaches `number`.
+/// The response to a scrub or compaction request. The operation is complete once [`Rounds::ended`] reaches
+/// `number`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoundReport {
     pub number: u64,

@@ -4,7 +4,8 @@ use cartwheel_core::Key;
 
 const NAME_CHARS_MAX: usize = 200;
 
-/// Keeps printable characters of any script and escapes everything else. Truncates with `…` after `chars_max` characters.
+/// Keeps printable characters of any script and escapes everything else. Truncates with `…` after `chars_max`
+/// characters.
 pub(crate) fn printable(bytes: &[u8], chars_max: usize) -> String {
     let escape = |char: char| match char {
         '"' | '\'' => char.to_string(),

@@ -1,6 +1,7 @@
 //! The state of a key on each replica: `GET /replicas?type=TYPE&bucket=BUCKET&key=KEY`.
 //!
-//! The node asks every member for its record, because any member can hold a hint. It only compares the records, and repairs nothing.
+//! The node asks every member for its record, because any member can hold a hint. It only compares the
+//! records, and repairs nothing.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};

@@ -51,12 +51,14 @@ pub struct Report {
     pub keys_repaired: u64,
     /// The number of exchanges still needed to fetch the node's missing data.
     pub fetches: usize,
-    /// The number of records that those exchanges have stored since startup. Not reported by earlier releases.
+    /// The number of records that those exchanges have stored since startup. Not reported by earlier
+    /// releases.
     #[serde(default)]
     pub records_fetched: Option<u64>,
     /// The number of partitions still to be recovered after a disk loss.
     pub recovering: usize,
-    /// The number of partitions whose Merkle trees are still being built after startup. Other homes cannot run exchanges on them yet.
+    /// The number of partitions whose Merkle trees are still being built after startup. Other homes cannot
+    /// run exchanges on them yet.
     #[serde(default)]
     pub trees_missing: usize,
     /// The number of partitions that may contain records for other homes.
@@ -106,12 +108,14 @@ impl Report {
     }
 }
 
-/// The rate limit that protects client requests from background work (hint delivery, anti-entropy, handoff and reaping).
+/// The rate limit that protects client requests from background work (hint delivery, anti-entropy, handoff
+/// and reaping).
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct BackgroundReport {
     /// Records per second that background work may process.
     pub rate: u32,
-    /// The 99th percentile of the time that client requests waited for a replica, or 0 if there were no requests.
+    /// The 99th percentile of the time that client requests waited for a replica, or 0 if there were no
+    /// requests.
     pub foreground_p99_us: u64,
     /// The number of samples behind the percentile.
     pub accesses: u64,
@@ -149,9 +153,11 @@ pub struct HintReport {
 pub struct PeerReport {
     pub name: String,
     pub queued: usize,
-    /// The number of messages dropped because the queue was full, the peer was unreachable, or the message was too large.
+    /// The number of messages dropped because the queue was full, the peer was unreachable, or the message
+    /// was too large.
     pub dropped: u64,
-    /// Drops by message kind: `replica`, `forward`, `liveness`, `swim`, `handoff`, `anti_entropy`, `gossip`, `reap` or `coverage`. A full queue drops background messages first.
+    /// Drops by message kind: `replica`, `forward`, `liveness`, `swim`, `handoff`, `anti_entropy`, `gossip`,
+    /// `reap` or `coverage`. A full queue drops background messages first.
     #[serde(default)]
     pub dropped_by_kind: BTreeMap<String, u64>,
     pub connects: u64,
@@ -198,7 +204,8 @@ pub struct PartitionReport {
     pub owed: u64,
     /// The size of all values.
     pub bytes: u64,
-    /// The root of the partition's Merkle tree in hexadecimal, or `None` while the tree is being built. Nodes that store the same versions of the same keys have the same root.
+    /// The root of the partition's Merkle tree in hexadecimal, or `None` while the tree is being built. Nodes
+    /// that store the same versions of the same keys have the same root.
     pub root: Option<String>,
 }
 

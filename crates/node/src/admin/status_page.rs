@@ -14,7 +14,8 @@ use crate::peers::inquiry::{Content, Question};
 use crate::server::NodeRequest;
 
 const STYLE: &str = include_str!("status_page/style.css");
-/// In dependency order. The modules are concatenated into one script, so their top-level names must not collide.
+/// In dependency order. The modules are concatenated into one script, so their top-level names must not
+/// collide.
 const MODULES: [&str; 7] = [
     include_str!("status_page/data.js"),
     include_str!("status_page/dom.js"),
@@ -57,7 +58,8 @@ impl ClientApi {
         Ok(json!({ "status": status, "latencies": self.metrics.latencies() }))
     }
 
-    /// Collects every member's summary. Summaries are passed through unchanged, because members may run different releases.
+    /// Collects every member's summary. Summaries are passed through unchanged, because members may run
+    /// different releases.
     pub async fn status_of_all(&self) -> Result<Value, AdminError> {
         let directory = self.send_request(NodeRequest::Directory).await?;
         let entry = |(node, content): (_, Content)| {

@@ -1,4 +1,5 @@
-//! State shared by the HTTP (`http`) and protocol buffers (`pb`) servers: request limits, calls to the server task, and logging of rejections.
+//! State shared by the HTTP (`http`) and protocol buffers (`pb`) servers: request limits, calls to the server
+//! task, and logging of rejections.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -29,7 +30,8 @@ use crate::security::{DenialReason, Gate, Origin};
 use crate::server::{ClientCall, NodeRequest, OperatorOp};
 use crate::tls::Certificates;
 
-/// How long to wait for the server task. A commit waits for the disk, so on a slow disk the operator can get a `timeout` error for a commit that later succeeds.
+/// How long to wait for the server task. A commit waits for the disk, so on a slow disk the operator can get
+/// a `timeout` error for a commit that later succeeds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct ClientApi {
@@ -57,7 +59,8 @@ pub(crate) struct ClientApi {
     pub header_timeout: Duration,
 }
 
-/// Limits on HTTP request bodies and protocol buffers messages: the size and time of each, and their total memory.
+/// Limits on HTTP request bodies and protocol buffers messages: the size and time of each, and their total
+/// memory.
 #[derive(Debug)]
 pub(crate) struct BodyLimits {
     pub body_bytes_max: usize,
@@ -121,7 +124,8 @@ impl ClientApi {
         response.map_err(|_| stopping())
     }
 
-    /// Returns the server task's report, plus the parts that the server task does not have or must not block on.
+    /// Returns the server task's report, plus the parts that the server task does not have or must not block
+    /// on.
     pub async fn full_report(&self) -> Result<Report, AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
         let certificates = self.certificates.report();

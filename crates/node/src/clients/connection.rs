@@ -27,7 +27,8 @@ pub(crate) struct ClientConnection {
 pub(crate) enum ConnectionEnd {
     /// Either side closed the connection between requests.
     Closed,
-    /// The node dropped the client, for example because it is unauthenticated or not reading, or to make room for another client. Counted as a rejection.
+    /// The node dropped the client, for example because it is unauthenticated or not reading, or to make room
+    /// for another client. Counted as a rejection.
     Rejected(String),
     Broken(String),
 }

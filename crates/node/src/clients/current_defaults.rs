@@ -1,4 +1,5 @@
-//! The cluster's current N and context format, shared with client tasks, which validate requests against them.
+//! The cluster's current N and context format, shared with client tasks, which validate requests against
+//! them.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -9,7 +10,8 @@ use cartwheel_core::membership::ClusterDigest;
 use cartwheel_riak::http::Defaults;
 use cartwheel_wire::ContextFormat;
 
-/// [`ALL`] has an entry for each N with plain contexts, followed from this index by one for each N with packed contexts.
+/// [`ALL`] has an entry for each N with plain contexts, followed from this index by one for each N with
+/// packed contexts.
 const PACKED: usize = 256;
 
 static ALL: [Defaults; 2 * PACKED] = {

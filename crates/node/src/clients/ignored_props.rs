@@ -1,4 +1,5 @@
-//! Warnings about properties that have no effect. Riak accepts any property name, so a typo cannot be reported in the response.
+//! Warnings about properties that have no effect. Riak accepts any property name, so a typo cannot be
+//! reported in the response.
 
 use cartwheel_core::AdminOp;
 

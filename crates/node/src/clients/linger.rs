@@ -1,6 +1,8 @@
 //! Lingering close, which ensures that the client receives the last response.
 //!
-//! The node rejects some requests without reading them, for example if the body is too large. Closing a socket with unread bytes makes the operating system reset the connection, and the client could lose the response.
+//! The node rejects some requests without reading them, for example if the body is too large. Closing a
+//! socket with unread bytes makes the operating system reset the connection, and the client could lose the
+//! response.
 
 use std::time::Duration;
 
@@ -16,7 +18,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 const DISCARD_BYTES_MAX: usize = 256 << 20;
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// Discards the client's remaining input, subject to a [`Pace`] of `time_max`. Returns when the client closes the connection or goes silent, when the connection is evicted, or when the node stops.
+/// Discards the client's remaining input, subject to a [`Pace`] of `time_max`. Returns when the client closes
+/// the connection or goes silent, when the connection is evicted, or when the node stops.
 ///
 /// The caller must already have shut down the write side, so that the client knows the response is complete.
 pub(crate) async fn discard_input(
@@ -32,7 +35,8 @@ pub(crate) async fn discard_input(
     }
 }
 
-/// Discards the client's remaining input until it closes the connection or goes silent, subject to a [`Pace`] of `time_max` and to [`DISCARD_BYTES_MAX`].
+/// Discards the client's remaining input until it closes the connection or goes silent, subject to a [`Pace`]
+/// of `time_max` and to [`DISCARD_BYTES_MAX`].
 pub(crate) async fn discard(stream: &mut (impl AsyncRead + Unpin), time_max: Duration) {
     let mut chunk = vec![0; CHUNK_BYTES];
     let mut discarded = 0;

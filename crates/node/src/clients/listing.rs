@@ -28,7 +28,8 @@ pub(crate) struct ListingParts {
 }
 
 impl ListingParts {
-    /// Starts `listing`. Only entries that match `filter` are returned and count towards its limit. Fails with `NotAMember` if the node is stopping.
+    /// Starts `listing`. Only entries that match `filter` are returned and count towards its limit. Fails
+    /// with `NotAMember` if the node is stopping.
     pub async fn begin(
         api: &ClientApi,
         reauthorization: Reauthorization,
@@ -62,7 +63,8 @@ impl ListingParts {
         })
     }
 
-    /// Returns the next part, which may be empty, or `None` after the last part or an error. Fails if the user has lost the permission.
+    /// Returns the next part, which may be empty, or `None` after the last part or an error. Fails if the
+    /// user has lost the permission.
     pub async fn next(&mut self) -> Result<Option<Result<Vec<Entry>, ListingError>>, Denial> {
         if self.has_ended || self.entries_left == 0 {
             return Ok(None);
@@ -95,7 +97,8 @@ impl ListingParts {
         entries
     }
 
-    /// Collects all entries for a response that is not streamed. `failed` and `too_long` construct the errors.
+    /// Collects all entries for a response that is not streamed. `failed` and `too_long` construct the
+    /// errors.
     pub async fn collect<E: From<Denial>>(
         &mut self,
         failed: impl Fn(ListingError) -> E,

@@ -1,4 +1,5 @@
-//! A minimum sending rate for clients. A slow link gets as long as it needs, but a client cannot hold on to a connection and its request's memory by trickling bytes.
+//! A minimum sending rate for clients. A slow link gets as long as it needs, but a client cannot hold on to a
+//! connection and its request's memory by trickling bytes.
 
 use std::time::Duration;
 

@@ -27,7 +27,8 @@ pub(crate) struct ClientPort {
     pub limiter: Arc<ConnectionLimiter>,
 }
 
-/// The maximum number of accepted connections per port that wait for a permit. Further ones stay in the kernel's backlog, where the node cannot inspect their requests.
+/// The maximum number of accepted connections per port that wait for a permit. Further ones stay in the
+/// kernel's backlog, where the node cannot inspect their requests.
 const WAITING_MAX: usize = 500;
 /// The maximum number of connections admitted beyond the limit because their first request is a health check.
 const PROBES_MAX: u32 = 8;
@@ -80,11 +81,13 @@ impl ClientPort {
 /// A port's connections that are waiting for a permit.
 struct Queue {
     limiter: Arc<ConnectionLimiter>,
-    /// Lets only one connection at a time trigger an eviction. Otherwise, a burst of new connections could evict all idle ones.
+    /// Lets only one connection at a time trigger an eviction. Otherwise, a burst of new connections could
+    /// evict all idle ones.
     turn: Mutex<()>,
     /// Whether the node can peek at the first request of a waiting connection, which TLS prevents.
     has_probes: bool,
-    /// Limits the extra connections for health checks. Without them, an overloaded node would appear dead, and its supervisor would kill it.
+    /// Limits the extra connections for health checks. Without them, an overloaded node would appear dead,
+    /// and its supervisor would kill it.
     probes: Arc<ConnectionLimiter>,
 }
 

@@ -20,7 +20,8 @@ pub(crate) struct SocketView(Weak<Mutex<State>>);
 
 struct State {
     stream: TcpStream,
-    /// When the node last received bytes after waiting for them. Anything it has read since had already arrived by then.
+    /// When the node last received bytes after waiting for them. Anything it has read since had already
+    /// arrived by then.
     input_at: Instant,
     is_waiting: bool,
 }
@@ -37,7 +38,8 @@ impl ClientSocket {
 }
 
 impl SocketView {
-    /// Returns whether the client has hung up and its last request arrived before `time`. If the socket's state is unknown, assumes that it has hung up.
+    /// Returns whether the client has hung up and its last request arrived before `time`. If the socket's
+    /// state is unknown, assumes that it has hung up.
     pub fn is_abandoned_with_input_before(&self, time: Instant) -> bool {
         self.0.upgrade().is_none_or(|state| {
             let state = lock(&state);

@@ -1,6 +1,8 @@
 //! A write timeout for clients that do not read their responses.
 //!
-//! hyper has a timeout for the request head, but not for the response, so such a client could hold its connection and the response's memory forever. As on the protocol buffers port, the timeout applies to each write: a slow client may take as long as it needs, provided that it keeps reading.
+//! hyper has a timeout for the request head, but not for the response, so such a client could hold its
+//! connection and the response's memory forever. As on the protocol buffers port, the timeout applies to each
+//! write: a slow client may take as long as it needs, provided that it keeps reading.
 
 use std::io;
 use std::pin::Pin;

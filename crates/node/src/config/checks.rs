@@ -103,11 +103,13 @@ impl ConfigFile {
     }
 
     fn check_limits(&self) -> Result<(), ConfigError> {
-        // A peer message carrying a value and all its siblings must fit into one frame, and the store rejects larger records.
+        // A peer message carrying a value and all its siblings must fit into one frame, and the store rejects
+        // larger records.
         const BODY_BYTES_LIMIT: u64 = 32 << 20;
         // Far below what records and contexts can hold.
         const PAST_ENTRIES_LIMIT: u64 = 1_000;
-        // A record can hold eight times this much, because coordinators that are unaware of each other may each accept the limit.
+        // A record can hold eight times this much, because coordinators that are unaware of each other may
+        // each accept the limit.
         const KEY_BYTES_LIMIT: u64 = 63 << 20;
         const RATE_LIMIT: u64 = 1_000_000_000;
         // The smallest head buffer that hyper accepts.
@@ -173,7 +175,8 @@ impl ConfigFile {
     }
 
     fn check_reaping(&self) -> Result<(), ConfigError> {
-        // All in-flight requests must finish before a tombstone is reaped, so the delay must be at least the request timeout.
+        // All in-flight requests must finish before a tombstone is reaped, so the delay must be at least the
+        // request timeout.
         let min = self.request_timeout_ms.unwrap_or(5_000);
         match self.reap_after_ms {
             Some(value) if value != 0 && !(min..=REAP_LIMIT_MS).contains(&value) => {

@@ -6,7 +6,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A host and a port, such as `10.0.0.1:8099`, `[::1]:8099` or `n1.example.org:8099`. Host names suit machines whose addresses change, such as containers.
+/// A host and a port, such as `10.0.0.1:8099`, `[::1]:8099` or `n1.example.org:8099`. Host names suit
+/// machines whose addresses change, such as containers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Endpoint {

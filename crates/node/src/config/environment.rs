@@ -1,6 +1,8 @@
-//! Settings from environment variables. For example, `CARTWHEEL_SET_HTTP=0.0.0.0:8098` overrides `http` in the file.
+//! Settings from environment variables. For example, `CARTWHEEL_SET_HTTP=0.0.0.0:8098` overrides `http` in
+//! the file.
 //!
-//! A double underscore selects a setting in a table: `CARTWHEEL_SET_TLS__CA`. A value that is valid TOML, such as a number, `true`, or an inline table or array, is parsed as TOML. Anything else is a string.
+//! A double underscore selects a setting in a table: `CARTWHEEL_SET_TLS__CA`. A value that is valid TOML,
+//! such as a number, `true`, or an inline table or array, is parsed as TOML. Anything else is a string.
 
 use cartwheel_toml::Mistake;
 use toml::{Table, Value};
@@ -9,7 +11,8 @@ use super::{ConfigError, ConfigFile, TomlError, parse};
 
 pub(super) const PREFIX: &str = "CARTWHEEL_SET_";
 
-/// Parses the file `text`, and applies the overrides in `environment`. Errors state whether the problem is in the file or in a variable.
+/// Parses the file `text`, and applies the overrides in `environment`. Errors state whether the problem is in
+/// the file or in a variable.
 pub(super) fn parse_with(
     text: &str,
     environment: impl IntoIterator<Item = (String, String)>,
@@ -73,7 +76,8 @@ fn parse_value(text: &str) -> Option<Value> {
     Some(table).filter(|table| table.len() == 1)?.remove("v")
 }
 
-/// Returns whether `path`, such as `member[0].name`, is the setting that the variable `name` overrides, or lies within it.
+/// Returns whether `path`, such as `member[0].name`, is the setting that the variable `name` overrides, or
+/// lies within it.
 fn is_within(path: &str, name: &str) -> bool {
     let setting = name.to_ascii_lowercase().replace("__", ".");
     path.strip_prefix(&setting).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))

@@ -1,6 +1,8 @@
 //! Hot reloading of files that may change while the node runs: certificates, and users with their grants.
 //!
-//! Valid new content replaces the old. If it is invalid, the node keeps the old content and logs the error once. An operator may replace several files one by one, so invalid content is only logged if it is unchanged at the next check.
+//! Valid new content replaces the old. If it is invalid, the node keeps the old content and logs the error
+//! once. An operator may replace several files one by one, so invalid content is only logged if it is
+//! unchanged at the next check.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -61,7 +63,8 @@ impl<T, E> std::fmt::Debug for ReloadedFiles<T, E> {
 }
 
 impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
-    /// Loads the files for the first time. `parse` receives their contents in the order of `paths` and, on a reload, the value being replaced. Errors give the file and the problem.
+    /// Loads the files for the first time. `parse` receives their contents in the order of `paths` and, on a
+    /// reload, the value being replaced. Errors give the file and the problem.
     pub fn open(
         subject: &'static str,
         paths: Vec<PathBuf>,

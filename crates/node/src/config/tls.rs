@@ -22,7 +22,8 @@ pub struct PeerTls {
 pub struct ClientTls {
     pub certificate: PathBuf,
     pub key: PathBuf,
-    /// The certificate authority that signs client certificates. If unset, the node does not request client certificates.
+    /// The certificate authority that signs client certificates. If unset, the node does not request client
+    /// certificates.
     pub client_ca: Option<PathBuf>,
 }
 
@@ -58,7 +59,8 @@ impl ConfigFile {
         [&mut self.data, &mut self.backups].into_iter().chain(peers).chain(clients).chain(&mut self.security)
     }
 
-    /// Checks that `https` and `client_tls` are consistent and, with peer TLS, that every node name can appear in a certificate.
+    /// Checks that `https` and `client_tls` are consistent and, with peer TLS, that every node name can
+    /// appear in a certificate.
     pub(super) fn check_tls(&self) -> Result<(), ConfigError> {
         match (&self.https, &self.client_tls) {
             (Some(_), None) => return Err(ConfigError::HttpsWithoutTls),

@@ -39,7 +39,8 @@ impl FromStr for WebOrigin {
 impl WebOrigin {
     /// Returns whether only this node can serve pages from this origin.
     ///
-    /// The owner of any domain can point it at this node (DNS rebinding). With TLS, the node's certificate prevents that. Without TLS, only an IP address or `localhost` is safe.
+    /// The owner of any domain can point it at this node (DNS rebinding). With TLS, the node's certificate
+    /// prevents that. Without TLS, only an IP address or `localhost` is safe.
     pub fn is_trustworthy(&self) -> bool {
         let address = self.host.trim_start_matches('[').trim_end_matches(']');
         self.is_tls || self.host == "localhost" || address.parse::<IpAddr>().is_ok()

@@ -14,7 +14,8 @@ use crate::clients::api::ClientApi;
 use crate::server::NodeRequest;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The interval while the node is not serving. Short, so that the health closely tracks `/ready` after startup.
+/// The interval while the node is not serving. Short, so that the health closely tracks `/ready` after
+/// startup.
 const INTERVAL_UNTIL_SERVING: Duration = Duration::from_millis(50);
 /// How long the server task may take before it is considered unresponsive.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -157,7 +157,8 @@ fn disk_full(disk: &DiskFacts, store_failures: u64) -> Outcome {
         let needed = mebibytes(space.needed_bytes);
         Outcome::Failed(format!("the disk is full, so writes are refused: {free} are free, {needed} needed"))
     } else if store_failures > 0 && space.is_nearly_full() {
-        // Near the limit, merges briefly free some space many times a second, so a single measurement can miss the shortage.
+        // Near the limit, merges briefly free some space many times a second, so a single measurement can
+        // miss the shortage.
         Outcome::Failed(format!("the disk is full, so writes are refused: only {free} are free"))
     } else {
         Outcome::Passed
@@ -196,7 +197,8 @@ fn no_quorum(node: &NodeFacts) -> Outcome {
     ))
 }
 
-/// A clock is correct if it agrees with more than half of the known clocks, including itself. One wrong clock out of three thus fails only its own node, while two clocks that disagree fail both.
+/// A clock is correct if it agrees with more than half of the known clocks, including itself. One wrong clock
+/// out of three thus fails only its own node, while two clocks that disagree fail both.
 fn clock_off(peers: &[PeerFacts]) -> Outcome {
     let clocks: Vec<_> = peers.iter().filter_map(|peer| Some((&peer.name, peer.clock?))).collect();
     if clocks.is_empty() {
@@ -210,7 +212,8 @@ fn clock_off(peers: &[PeerFacts]) -> Outcome {
     Outcome::Failed(format!("its clock is {}; check NTP", differences.join(", ")))
 }
 
-/// Returns whether the offset is too large even allowing for the measurement error, so a slow reply alone never counts.
+/// Returns whether the offset is too large even allowing for the measurement error, so a slow reply alone
+/// never counts.
 fn differs(clock: ClockReport) -> bool {
     clock.offset_us.unsigned_abs().saturating_sub(clock.error_us) > OFFSET_US_MAX
 }

@@ -132,7 +132,8 @@ impl ClientApi {
         }
     }
 
-    /// Acquires the permit for a full scan of the store. The scanning thread must hold it, because the scan continues even if the client disconnects.
+    /// Acquires the permit for a full scan of the store. The scanning thread must hold it, because the scan
+    /// continues even if the client disconnects.
     fn inspect(&self) -> Result<OwnedSemaphorePermit, AdminError> {
         let busy = "the store is already being scanned; try again later";
         Arc::clone(&self.inspecting).try_acquire_owned().map_err(|_| AdminError::new("overloaded", busy))

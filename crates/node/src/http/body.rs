@@ -48,7 +48,8 @@ impl BodyLimits {
         self.read_up_to(body, self.body_bytes_max).await
     }
 
-    /// Reads a client's JSON body, and also reserves memory for the parsed values up front, because they can be far larger than their text.
+    /// Reads a client's JSON body, and also reserves memory for the parsed values up front, because they can
+    /// be far larger than their text.
     pub(super) async fn read_json(&self, body: &mut RequestBody) -> Result<BufferedBody, Refusal> {
         let mut body = self.read(body).await?;
         body.reserved.merge(self.reserve_body(json_memory(&body.bytes), body.bytes.len())?);
@@ -67,7 +68,8 @@ impl BodyLimits {
         self.collect(body, limit).await
     }
 
-    /// Drains the rest of a body if it is short. Returns `true` if the end was reached. Otherwise, the connection must be closed after the response.
+    /// Drains the rest of a body if it is short. Returns `true` if the end was reached. Otherwise, the
+    /// connection must be closed after the response.
     pub(super) async fn discard(&self, body: &mut RequestBody) -> bool {
         if body.incoming.is_end_stream() {
             return true;
@@ -86,7 +88,8 @@ impl BodyLimits {
         matches!(timeout(DISCARD_TIMEOUT.min(self.timeout), read).await, Ok(Some(())))
     }
 
-    /// Reads a body, reserving memory as bytes arrive, so a client that announces a large body but sends nothing holds none. Fails immediately if memory runs out, so two bodies never wait for each other.
+    /// Reads a body, reserving memory as bytes arrive, so a client that announces a large body but sends
+    /// nothing holds none. Fails immediately if memory runs out, so two bodies never wait for each other.
     async fn collect(&self, body: &mut RequestBody, limit: usize) -> Result<BufferedBody, Refusal> {
         let mut bytes = BytesMut::new();
         let mut reserved = self.reserve_body(0, 0)?;
@@ -116,7 +119,8 @@ impl BodyLimits {
 /// The maximum memory for one JSON value, including its key.
 const JSON_VALUE_BYTES: usize = 128;
 
-/// Estimates the memory needed to parse a JSON text. May overestimate, because commas and brackets inside strings count too.
+/// Estimates the memory needed to parse a JSON text. May overestimate, because commas and brackets inside
+/// strings count too.
 fn json_memory(text: &[u8]) -> usize {
     text.iter().filter(|byte| matches!(byte, b',' | b'[' | b'{')).count() * JSON_VALUE_BYTES
 }

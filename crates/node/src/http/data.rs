@@ -1,4 +1,5 @@
-//! The requests under `/cartwheel/data/`, which process a bucket page by page. The node keeps no state between pages, so a caller can retry any page on any node.
+//! The requests under `/cartwheel/data/`, which process a bucket page by page. The node keeps no state
+//! between pages, so a caller can retry any page on any node.
 
 mod import;
 
@@ -201,7 +202,8 @@ impl ClientConnection {
         Ok(())
     }
 
-    /// Runs the operations concurrently. The answers contain the versions as the core returns them, with data types unmerged.
+    /// Runs the operations concurrently. The answers contain the versions as the core returns them, with data
+    /// types unmerged.
     async fn run_all(&self, ops: Vec<(Key, ClientOp)>) -> Result<Vec<Answer>, AdminError> {
         let stopping = || AdminError::new("stopping", "the node is stopping");
         let mut responses = Vec::new();

@@ -1,6 +1,8 @@
 //! Support for HTTP clients that half-close the connection after sending a request.
 //!
-//! To hyper, this looks like a client that has disconnected, and it aborts the request immediately. If told to allow half-closed connections, hyper stops reading during a request, and so would miss real disconnects. This module instead delays the end of input briefly, so that the node can respond first.
+//! To hyper, this looks like a client that has disconnected, and it aborts the request immediately. If told
+//! to allow half-closed connections, hyper stops reading during a request, and so would miss real
+//! disconnects. This module instead delays the end of input briefly, so that the node can respond first.
 
 use std::io;
 use std::pin::Pin;

@@ -1,6 +1,8 @@
 //! Riak's capitalization of response header names ([`spell_header_name`]).
 //!
-//! hyper sends all names in lower case, unless the response carries the extension in which hyper records a parsed request's original spellings. Only hyper can create that extension, so this module has it parse a synthetic request with the desired names.
+//! hyper sends all names in lower case, unless the response carries the extension in which hyper records a
+//! parsed request's original spellings. Only hyper can create that extension, so this module has it parse a
+//! synthetic request with the desired names.
 
 use std::convert::Infallible;
 use std::future::{Future, ready};
@@ -44,7 +46,8 @@ const NAMES: [&str; 18] = [
     "x-riak-deleted",
 ];
 
-/// The spellings of the first five names, the first eleven, and all of them. Each response clones the shortest list that suffices.
+/// The spellings of the first five names, the first eleven, and all of them. Each response clones the
+/// shortest list that suffices.
 static SPELLINGS: LazyLock<[(usize, Extensions); 3]> = LazyLock::new(|| {
     [5, 11, NAMES.len()].map(|count| (count, parse(NAMES.into_iter().take(count)).unwrap_or_default()))
 });
@@ -60,7 +63,8 @@ pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {
     response
 }
 
-/// Has hyper parse a request with these names, and returns its extensions, or `None` if there are too many names.
+/// Has hyper parse a request with these names, and returns its extensions, or `None` if there are too many
+/// names.
 fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
     let mut head = "GET / HTTP/1.1\r\n".to_owned();
     for name in names {

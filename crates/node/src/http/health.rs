@@ -6,7 +6,8 @@ use super::pages::{TEXT, render};
 use super::{Response, admin};
 use crate::health::HealthReport;
 
-/// Returns the response to `GET /health`. The status is always 200, because supervisors restart a process that returns anything else, and a restart fixes none of these problems.
+/// Returns the response to `GET /health`. The status is always 200, because supervisors restart a process
+/// that returns anything else, and a restart fixes none of these problems.
 pub(crate) fn liveness(health: &HealthReport) -> Response {
     let mut text = String::new();
     for check in health.failed() {

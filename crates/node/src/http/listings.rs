@@ -1,4 +1,5 @@
-//! Listings and index queries over HTTP. The response is either sent in one piece, or streamed while the nodes are still searching.
+//! Listings and index queries over HTTP. The response is either sent in one piece, or streamed while the
+//! nodes are still searching.
 
 use cartwheel_core::listing::{Entry, ListingError};
 use cartwheel_riak::http::{Index, ListRequest, Refusal, ResponseForm};
@@ -36,7 +37,8 @@ impl ClientApi {
             let all = parts.collect(failed, too_long).await?;
             return Ok(list.whole(list.all(props.as_ref(), all.iter())).into());
         }
-        // Wait for the first part before responding, because the status cannot change once the response head is sent.
+        // Wait for the first part before responding, because the status cannot change once the response head
+        // is sent.
         let first = parts.next().await?;
         if let Some(Err(error)) = &first
             && let Some(refused) = list.refusal(error)

@@ -33,7 +33,8 @@ pub(super) const TEXT: HeaderValue = HeaderValue::from_static("text/plain; chars
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// Returns the action that a request for one of these endpoints performs. As in Riak, any admitted client may read `/stats`, because Riak's clients get the version from it.
+/// Returns the action that a request for one of these endpoints performs. As in Riak, any admitted client may
+/// read `/stats`, because Riak's clients get the version from it.
 pub(super) fn action(head: &Parts) -> Option<Action> {
     match head.uri.path() {
         "/health" | "/health/checks" | "/ready" if is_read(head) => Some(Action::Probe),

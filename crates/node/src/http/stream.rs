@@ -1,6 +1,9 @@
 //! Response bodies, either complete or streamed in chunks.
 //!
-//! A streamed body is a small bounded channel. Its producer waits while the client is not reading, so a slow client only delays its own response. If the client reads nothing for too long, the connection is closed (`write_timeout`) and the response abandoned. The connection counts as busy until the last byte is sent or the client disconnects.
+//! A streamed body is a small bounded channel. Its producer waits while the client is not reading, so a slow
+//! client only delays its own response. If the client reads nothing for too long, the connection is closed
+//! (`write_timeout`) and the response abandoned. The connection counts as busy until the last byte is sent or
+//! the client disconnects.
 
 use std::io;
 use std::pin::Pin;
@@ -44,7 +47,9 @@ impl ChunkSender {
         _ = self.0.send(Some(chunk)).await;
     }
 
-    /// Spawns `work`, which sends the chunks, and cancels it if the client disconnects. Completes the response if `work` succeeds. Otherwise the response is cut off, so that the client can tell it is incomplete.
+    /// Spawns `work`, which sends the chunks, and cancels it if the client disconnects. Completes the
+    /// response if `work` succeeds. Otherwise the response is cut off, so that the client can tell it is
+    /// incomplete.
     pub fn finish_after(self, work: impl Future<Output = Result<(), Denial>> + Send + 'static) {
         tokio::spawn(async move {
             let result = tokio::select! {
@@ -79,7 +84,8 @@ impl ApiResponse {
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
 
-    /// Converts the response for hyper, and moves the connection to `state`: immediately for a complete response, or when a streamed body ends.
+    /// Converts the response for hyper, and moves the connection to `state`: immediately for a complete
+    /// response, or when a streamed body ends.
     pub fn into_http(
         self,
         permit: &Arc<ConnectionPermit>,

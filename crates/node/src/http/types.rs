@@ -45,7 +45,8 @@ impl ClientApi {
     }
 }
 
-/// Prefixes the message with Riak's name for the error. Riak's console prints errors as Erlang terms, and scripts search for these names.
+/// Prefixes the message with Riak's name for the error. Riak's console prints errors as Erlang terms, and
+/// scripts search for these names.
 fn with_riak_error_name(refused: AdminError) -> AdminError {
     let Some(PlanError::Type(error)) = refused.why.as_deref() else { return refused };
     let (kind, message) = match error {

@@ -1,8 +1,11 @@
-//! Protection against cross-site request forgery: web pages from other origins cannot change data on this node.
+//! Protection against cross-site request forgery: web pages from other origins cannot change data on this
+//! node.
 //!
-//! A browser sends a page's requests to any address, along with any saved credentials, and identifies the page in the `Origin` or `Referer` header. Other clients send neither header, and are unaffected.
+//! A browser sends a page's requests to any address, along with any saved credentials, and identifies the
+//! page in the `Origin` or `Referer` header. Other clients send neither header, and are unaffected.
 //!
-//! Riak has the same protection (`secure_referer_check`), but applies it to reads too. Reads are allowed here, because browsers do not reveal their responses to pages from other origins.
+//! Riak has the same protection (`secure_referer_check`), but applies it to reads too. Reads are allowed
+//! here, because browsers do not reveal their responses to pages from other origins.
 
 use cartwheel_riak::http::Refusal;
 use http::Method;
@@ -13,7 +16,8 @@ use crate::config::web_origin::WebOrigin;
 use crate::security::{Denial, DenialReason};
 use crate::tls::Proof;
 
-/// Accepts a request if it is read-only, does not come from a web page, or comes from a page of this node or an allowed origin.
+/// Accepts a request if it is read-only, does not come from a web page, or comes from a page of this node or
+/// an allowed origin.
 pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) -> Result<(), Denial> {
     if [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method) {
         return Ok(());

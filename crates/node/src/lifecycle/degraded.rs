@@ -1,6 +1,10 @@
-//! Degraded mode, for when the node has no open store because the store has failed, the disk is full, or opening is slow. The node stays out of the cluster, tells clients why, and keeps trying to start.
+//! Degraded mode, for when the node has no open store because the store has failed, the disk is full, or
+//! opening is slow. The node stays out of the cluster, tells clients why, and keeps trying to start.
 //!
-//! Everything that the node has acknowledged is on its disk, and fallbacks cover for it in the meantime. If the process exited instead, something else would have to restart it, and clients would not learn the reason. A later attempt can succeed, for example once disk space has been freed. For the same reason, `/health` returns 200: a supervisor that killed the process would only make the node start over.
+//! Everything that the node has acknowledged is on its disk, and fallbacks cover for it in the meantime. If
+//! the process exited instead, something else would have to restart it, and clients would not learn the
+//! reason. A later attempt can succeed, for example once disk space has been freed. For the same reason,
+//! `/health` returns 200: a supervisor that killed the process would only make the node start over.
 
 use std::convert::Infallible;
 use std::pin::{Pin, pin};
@@ -46,7 +50,8 @@ pub struct Retries {
 }
 
 impl Retries {
-    /// Returns the backoff after a failure at `now`. It grows with each failure, unless the node has run for a while in between.
+    /// Returns the backoff after a failure at `now`. It grows with each failure, unless the node has run for
+    /// a while in between.
     pub fn pause(&mut self, now: Instant) -> Duration {
         let recent = self.last.filter(|(_, end)| now - *end <= RECOVERED_AFTER);
         let pause = recent.map_or(RETRY_MIN, |(length, _)| (length * 2).min(RETRY_MAX));
@@ -70,7 +75,9 @@ impl Pages {
     }
 }
 
-/// Answers clients on the node's `http` address until `work` completes, and returns its result. Everything except the health and metrics endpoints returns 503 with the reason `why`. If the address cannot be bound, this just waits for `work`.
+/// Answers clients on the node's `http` address until `work` completes, and returns its result. Everything
+/// except the health and metrics endpoints returns 503 with the reason `why`. If the address cannot be bound,
+/// this just waits for `work`.
 pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Future<Output = T>) -> T {
     let pages =
         Pages::new(ErrorCode::StorageFailed, format!("degraded: {why}; ask another node\n"), settings);
@@ -123,7 +130,8 @@ async fn answer_until<T>(listener: &TcpListener, pages: Pages, work: impl Future
     }
 }
 
-/// Answers one client. The future is boxed so that callers of [`serve_unavailable`] do not each compile an HTTP server.
+/// Answers one client. The future is boxed so that callers of [`serve_unavailable`] do not each compile an
+/// HTTP server.
 fn answer(stream: TcpStream, pages: Pages) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(answer_once(stream, pages))
 }

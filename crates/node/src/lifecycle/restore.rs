@@ -62,7 +62,8 @@ pub enum NameMismatch {
     OtherOwner { owner: Identity, cluster: String, node: String },
 }
 
-/// Copies a backup into the node's data directory. The node must be stopped and have no data. On error, nothing is changed.
+/// Copies a backup into the node's data directory. The node must be stopped and have no data. On error,
+/// nothing is changed.
 pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Result<(), RestoreError> {
     if !backup.exists() {
         return Err(RestoreError::Missing {
@@ -98,12 +99,14 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
     Ok(Store::restore(backup, &file.data, &identity, change)?)
 }
 
-/// Verifies `backup` by reading all of it, calling `progress` with the number of records read so far. The error describes what is missing or damaged.
+/// Verifies `backup` by reading all of it, calling `progress` with the number of records read so far. The
+/// error describes what is missing or damaged.
 pub fn verify_backup(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
     Store::verify(backup, progress)
 }
 
-/// Merges those records from the directory `old` that `takes` accepts into the node's data. The node must be stopped. Returns the number of unreadable regions.
+/// Merges those records from the directory `old` that `takes` accepts into the node's data. The node must be
+/// stopped. Returns the number of unreadable regions.
 pub fn read_back(
     settings: &Settings,
     old: &Path,

@@ -89,18 +89,22 @@ impl StartError {
 /// Why a running node stopped on its own.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// Everything that was acknowledged is durable. The store rejects every operation until it is reopened, so a node that kept running would fail every request immediately.
+    /// Everything that was acknowledged is durable. The store rejects every operation until it is reopened,
+    /// so a node that kept running would fail every request immediately.
     #[error("the store failed")]
     StoreFailed,
-    /// The data directory is a stale copy: peers have seen a later boot of this store. It may contain data that has since been deleted.
+    /// The data directory is a stale copy: peers have seen a later boot of this store. It may contain data
+    /// that has since been deleted.
     #[error(
         "its data lacks writes that it had at start {seen}: it is a stale copy, or its disk has lost data; this was start {number}"
     )]
     Outdated { seen: u64, number: u64 },
-    /// The node has no data, and its name has left the cluster. It can rejoin as `name`, the next generation of that name.
+    /// The node has no data, and its name has left the cluster. It can rejoin as `name`, the next generation
+    /// of that name.
     #[error("its name has left the cluster; it can join again as {name}")]
     Gone { name: String, members: Vec<Member> },
-    /// The node hit a bug or a contract violation. Had it continued, it might have acknowledged writes that are not durable.
+    /// The node hit a bug or a contract violation. Had it continued, it might have acknowledged writes that
+    /// are not durable.
     #[error("the node crashed: {0}")]
     Crashed(JoinError),
     #[error("the node crashed: it stopped without being told to")]
@@ -128,9 +132,11 @@ pub struct RunningNode {
     _watchers: JoinSet<()>,
 }
 
-/// Starts a node. All addresses are bound before the store is opened, so a second instance of the same node fails before it touches any data.
+/// Starts a node. All addresses are bound before the store is opened, so a second instance of the same node
+/// fails before it touches any data.
 ///
-/// The future is boxed so that the node is compiled as part of this crate. Otherwise, the caller's crate would compile it again, at the caller's optimization level.
+/// The future is boxed so that the node is compiled as part of this crate. Otherwise, the caller's crate
+/// would compile it again, at the caller's optimization level.
 pub fn start(settings: Settings) -> Pin<Box<dyn Future<Output = Result<RunningNode, StartError>> + Send>> {
     Box::pin(bind_and_open(settings.of_data()))
 }
@@ -247,7 +253,8 @@ async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSi
     tokio::join!(http, https, pb);
 }
 
-/// Checks the files that the configuration refers to, such as certificates and users, as startup would. Unlike startup, this also fails if a certificate would be rejected, for example by peers.
+/// Checks the files that the configuration refers to, such as certificates and users, as startup would.
+/// Unlike startup, this also fails if a certificate would be rejected, for example by peers.
 pub fn check_files(settings: &Settings) -> Result<(), StartError> {
     let (Certificates { peers, clients }, _) = open_security(settings)?;
     peers.problem().map_or(Ok(()), |why| Err(StartError::Tls(why)))?;
@@ -262,7 +269,8 @@ fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError
     Ok((Certificates { peers, clients }, gate))
 }
 
-/// Quarantines a stopped node's data, so that it next starts with an empty disk, and returns the data's new path. On error, the data stays where it was.
+/// Quarantines a stopped node's data, so that it next starts with an empty disk, and returns the data's new
+/// path. On error, the data stays where it was.
 pub fn set_aside(settings: &Settings) -> io::Result<PathBuf> {
     Store::set_aside(&settings.file.data)
 }
@@ -305,7 +313,9 @@ async fn listen_if_set(
     listen(key, address).await.map(Some)
 }
 
-/// Salvages the readable part of a stopped node's damaged data, and returns a human-readable summary. On its next start, the node is treated as having lost data, and fetches what it is missing. On error, the data is unchanged.
+/// Salvages the readable part of a stopped node's damaged data, and returns a human-readable summary. On its
+/// next start, the node is treated as having lost data, and fetches what it is missing. On error, the data is
+/// unchanged.
 pub fn rebuild(settings: &Settings) -> Result<String, StartError> {
     let settings = &settings.clone().of_data();
     let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
@@ -446,7 +456,9 @@ fn server(
 }
 
 impl RunningNode {
-    /// Runs until `stop` completes, then shuts down gracefully: stops accepting requests, lets in-flight ones finish, disconnects from peers, and closes the store. Fails if the node stops on its own first, or if the store cannot be closed cleanly.
+    /// Runs until `stop` completes, then shuts down gracefully: stops accepting requests, lets in-flight ones
+    /// finish, disconnects from peers, and closes the store. Fails if the node stops on its own first, or if
+    /// the store cannot be closed cleanly.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
         tokio::select! {
             result = &mut self.server => {

@@ -13,7 +13,8 @@ pub struct Counters {
     /// Puts that met their quorum with the help of a fallback.
     pub sloppy_writes: u64,
     pub hints_stored: u64,
-    /// Hints that were not stored because their home's limit was reached. Anti-entropy has to repair these keys.
+    /// Hints that were not stored because their home's limit was reached. Anti-entropy has to repair these
+    /// keys.
     pub hints_refused: u64,
     pub hints_delivered: u64,
     /// Reads that found concurrent versions.
@@ -34,7 +35,8 @@ pub struct Counters {
     pub member_changes: u64,
     /// Ring changes that this node has adopted.
     pub ring_changes: u64,
-    /// Ring changes that this node adopted and then abandoned for one that another operator committed concurrently.
+    /// Ring changes that this node adopted and then abandoned for one that another operator committed
+    /// concurrently.
     pub rings_superseded: u64,
     /// Partitions that this node has fetched as a new home.
     pub partitions_received: u64,
@@ -53,7 +55,8 @@ pub struct Counters {
     pub background_recoveries: u64,
     /// Times this node learned that a bucket uses `last_write_wins`, which loses acknowledged writes.
     pub last_write_wins_buckets: u64,
-    /// Writes rejected because they would have added a sibling to a key that already has too many, or whose siblings have reached `siblings_bytes_max`.
+    /// Writes rejected because they would have added a sibling to a key that already has too many, or whose
+    /// siblings have reached `siblings_bytes_max`.
     #[serde(default)]
     pub siblings_refused: u64,
     /// Keys read from the store, for clients, other nodes and background work.
@@ -111,11 +114,13 @@ impl Counters {
 #[derive(Debug, Default)]
 pub(crate) struct CounterHistory {
     pub total: Counters,
-    /// A copy of `total.storage_failures` that outlives this value, because a node stops when its store fails.
+    /// A copy of `total.storage_failures` that outlives this value, because a node stops when its store
+    /// fails.
     storage_failures: Arc<AtomicU64>,
     /// The storage failures since the last call to [`Self::take_new_storage_failures`].
     new_storage_failures: u64,
-    /// The start time of each step in the last minute and the counters at that time, oldest first. A step only starts when something is counted.
+    /// The start time of each step in the last minute and the counters at that time, oldest first. A step
+    /// only starts when something is counted.
     steps: VecDeque<(Instant, Counters)>,
 }
 

@@ -1,4 +1,5 @@
-//! The machine's memory and load, read from files that only Linux provides. On other systems, these statistics are omitted.
+//! The machine's memory and load, read from files that only Linux provides. On other systems, these
+//! statistics are omitted.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Counts of rejected peers and clients, with rate-limited logging so that a flood of unauthenticated callers cannot fill the log.
+//! Counts of rejected peers and clients, with rate-limited logging so that a flood of unauthenticated callers
+//! cannot fill the log.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,7 +29,8 @@ struct LogQuota {
 }
 
 impl RejectionCounter {
-    /// Counts a rejection. If it should be logged, returns the number of rejections suppressed since the last log line.
+    /// Counts a rejection. If it should be logged, returns the number of rejections suppressed since the last
+    /// log line.
     pub fn count(&self) -> Option<u64> {
         self.total.fetch_add(1, Ordering::Relaxed);
         let mut log = lock(&self.log);
@@ -66,9 +68,12 @@ pub(crate) struct Rejections {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RejectionReport {
-    /// Rejected connections to the peer port: the caller belonged to another cluster, had no valid certificate, did not complete the handshake in time, or was evicted.
+    /// Rejected connections to the peer port: the caller belonged to another cluster, had no valid
+    /// certificate, did not complete the handshake in time, or was evicted.
     pub peers_refused: u64,
-    /// Rejected client connections and requests: required TLS was missing, the HTTP or the credentials were invalid, a grant was missing, no request arrived in time, the connection was evicted, or the client did not read its response.
+    /// Rejected client connections and requests: required TLS was missing, the HTTP or the credentials were
+    /// invalid, a grant was missing, no request arrived in time, the connection was evicted, or the client
+    /// did not read its response.
     pub clients_refused: u64,
 }
 

@@ -1,4 +1,5 @@
-//! `GET /stats`: the statistics that Riak's dashboards read, under Riak's names, where Cartwheel has an equivalent.
+//! `GET /stats`: the statistics that Riak's dashboards read, under Riak's names, where Cartwheel has an
+//! equivalent.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use super::{Metrics, Operation, machine};
 use crate::admin::cluster::ClusterReport;
 use crate::admin::report::Report;
 
-/// Riak's statistics, except for totals, cover the last minute. Here, that minute is a sliding window of steps.
+/// Riak's statistics, except for totals, cover the last minute. Here, that minute is a sliding window of
+/// steps.
 const STEP: Duration = Duration::from_secs(10);
 const STEPS: usize = 6;
 

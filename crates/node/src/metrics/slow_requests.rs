@@ -1,4 +1,5 @@
-//! The log of client requests that take longer than `slow_request_ms`. The most recent ones are kept for the status page.
+//! The log of client requests that take longer than `slow_request_ms`. The most recent ones are kept for the
+//! status page.
 
 mod traces;
 

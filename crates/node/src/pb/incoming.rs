@@ -1,4 +1,5 @@
-//! Reading of client frames, with limits on the size and pace of each. Frames share a memory limit with HTTP request bodies.
+//! Reading of client frames, with limits on the size and pace of each. Frames share a memory limit with HTTP
+//! request bodies.
 
 use bytes::BytesMut;
 use cartwheel_riak::pb::frame::{self, Frame, LENGTH_BYTES};
@@ -86,7 +87,8 @@ impl<'a> FrameReceiver<'a> {
             Some(size) => (LENGTH_BYTES + size).saturating_sub(self.buffer.len()),
         };
         let Some(frame) = frame::take(&mut self.buffer, max)? else {
-            // Grow the buffer as bytes arrive, so that a client that announces a large frame but sends nothing uses no memory.
+            // Grow the buffer as bytes arrive, so that a client that announces a large frame but sends
+            // nothing uses no memory.
             self.buffer.reserve(missing.min(self.buffer.len().max(CHUNK_BYTES)));
             return Ok(None);
         };

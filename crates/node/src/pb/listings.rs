@@ -1,4 +1,5 @@
-//! Listings and index queries over protocol buffers. The response is a stream of messages or, if the client asks for it, a single one.
+//! Listings and index queries over protocol buffers. The response is a stream of messages or, if the client
+//! asks for it, a single one.
 
 use bytes::Bytes;
 use cartwheel_core::listing::{Entry, ListingError, Query};
@@ -47,7 +48,8 @@ pub(super) async fn buckets(
     Ok(out.send(&RpbListBucketsResp { buckets: names(all), done: None }).await?)
 }
 
-/// Sends keys or buckets as they are found, using `message` to build each batch. The last message is marked as done.
+/// Sends keys or buckets as they are found, using `message` to build each batch. The last message is marked
+/// as done.
 async fn send_names<M: CodedMessage>(
     mut parts: ListingParts,
     query: &Query,
@@ -112,7 +114,8 @@ pub(super) async fn index(
     Ok(out.send(&RpbIndexResp { continuation, done, ..index.found(&[]) }).await?)
 }
 
-/// Reads and sends the objects for these index entries, skipping those that have since been deleted. Sloppy reads are disabled, because they cannot prove a deletion.
+/// Reads and sends the objects for these index entries, skipping those that have since been deleted. Sloppy
+/// reads are disabled, because they cannot prove a deletion.
 async fn send_bodies(
     client: &ClientConnection,
     parts: &mut ListingParts,
@@ -135,7 +138,8 @@ async fn send_bodies(
     Ok(())
 }
 
-/// Flushes the buffered messages. Fails if the client has sent another request, which is not allowed during a streamed response.
+/// Flushes the buffered messages. Fails if the client has sent another request, which is not allowed during a
+/// streamed response.
 async fn flush_unless_interrupted(out: &mut ResponseWriter<'_>) -> Result<(), RequestFailure> {
     if out.has_new_request().await { Err(Refusal::Busy.into()) } else { Ok(out.flush().await?) }
 }

@@ -15,7 +15,8 @@ use crate::clients::write_timeout::WriteTimeoutStream;
 /// The buffer is written to the connection once it reaches this size.
 const BATCH_BYTES: usize = 64 << 10;
 
-/// A buffered writer that waits while the client is not reading, so a slow client only delays its own responses. Sending fails if the client reads nothing for too long.
+/// A buffered writer that waits while the client is not reading, so a slow client only delays its own
+/// responses. Sending fails if the client reads nothing for too long.
 pub(super) struct ResponseWriter<'a> {
     stream: &'a mut WriteTimeoutStream,
     buffer: BytesMut,

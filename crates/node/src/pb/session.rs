@@ -1,6 +1,9 @@
-//! The state of one connection: which messages the client may send at each point, and how the connection ends.
+//! The state of one connection: which messages the client may send at each point, and how the connection
+//! ends.
 //!
-//! As in Riak, if security is enabled, the client must start TLS and log in before it sends requests. Connections can be long-lived, so for every request the node rechecks whether security is enabled, what the user may do, and whether the user could still log in.
+//! As in Riak, if security is enabled, the client must start TLS and log in before it sends requests.
+//! Connections can be long-lived, so for every request the node rechecks whether security is enabled, what
+//! the user may do, and whether the user could still log in.
 
 use std::io;
 use std::sync::Arc;
@@ -24,7 +27,8 @@ use crate::security::{Denial, DenialReason, Login, Principal};
 use crate::tls::{Proof, Stream, Transport};
 
 const FAILED_LOGINS_MAX: u8 = 3;
-/// The timeout for shutting down the write side. With TLS, that sends a message, which the client has to read.
+/// The timeout for shutting down the write side. With TLS, that sends a message, which the client has to
+/// read.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Session<'a> {
@@ -134,7 +138,8 @@ impl<'a> Session<'a> {
         self.user.is_some() || !self.client.api.gate.is_on()
     }
 
-    /// Returns the maximum frame size: a value plus its metadata or, before login, just enough for a name and password.
+    /// Returns the maximum frame size: a value plus its metadata or, before login, just enough for a name and
+    /// password.
     fn frame_bytes_max(&self) -> usize {
         let api = &self.client.api;
         api.header_bytes_max + if self.is_admitted() { api.bodies.body_bytes_max } else { 0 }

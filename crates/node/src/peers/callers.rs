@@ -1,4 +1,5 @@
-//! Tracking of which run of each peer's process this node accepts messages from. All connections share one [`PeerAdmission`].
+//! Tracking of which run of each peer's process this node accepts messages from. All connections share one
+//! [`PeerAdmission`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -30,7 +31,8 @@ impl Default for CallerTable {
 }
 
 impl CallerTable {
-    /// Checks that this node may accept a connection from the process with boot ID `boot`, which claims to be `node`.
+    /// Checks that this node may accept a connection from the process with boot ID `boot`, which claims to be
+    /// `node`.
     pub fn admit(&self, node: NodeId, boot: BootId) -> Result<(), BootConflict> {
         lock(&self.state).callers.admit(self.clock.now().monotonic, node, boot)
     }

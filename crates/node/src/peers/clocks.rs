@@ -1,4 +1,5 @@
-//! Measurement of peers' clocks against this node's. The core needs the readings for expiry. The health checks use them too, because last-write-wins relies on individual clocks.
+//! Measurement of peers' clocks against this node's. The core needs the readings for expiry. The health
+//! checks use them too, because last-write-wins relies on individual clocks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +29,8 @@ pub struct ClockReport {
 }
 
 impl ClockReport {
-    /// Computes the offset from a request sent at `asked_us` on this node's clock, and answered at `answered_us` on the peer's.
+    /// Computes the offset from a request sent at `asked_us` on this node's clock, and answered at
+    /// `answered_us` on the peer's.
     pub(crate) fn measure(asked_us: u64, answered_us: u64, round_trip: Duration) -> Self {
         let error_us = u64::try_from((round_trip / 2).as_micros()).unwrap_or(u64::MAX);
         let signed = |us: u64| i64::try_from(us).unwrap_or(i64::MAX);
@@ -36,7 +38,8 @@ impl ClockReport {
     }
 }
 
-/// A request sent at `asked_at` and `asked_us` on this node's monotonic and wall clocks, and answered at `answered_us` on the peer's clock.
+/// A request sent at `asked_at` and `asked_us` on this node's monotonic and wall clocks, and answered at
+/// `answered_us` on the peer's clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Measurement {
     pub asked_at: tokio::time::Instant,

@@ -4,7 +4,8 @@ use cartwheel_core::membership::Contact;
 
 use crate::config::endpoint::Endpoint;
 
-/// A node's addresses, written as `peer=10.0.0.1:8099,http=10.0.0.1:8098,https=10.0.0.1:8443`. Unknown fields are ignored, so that later releases can add more.
+/// A node's addresses, written as `peer=10.0.0.1:8099,http=10.0.0.1:8098,https=10.0.0.1:8443`. Unknown fields
+/// are ignored, so that later releases can add more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Addresses {
     pub peer: Endpoint,

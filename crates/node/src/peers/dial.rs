@@ -20,7 +20,9 @@ const HEAD_START: Duration = Duration::from_millis(250);
 
 pub(crate) type Connection = (FrameReader<tokio::io::ReadHalf<Stream>>, tokio::io::WriteHalf<Stream>);
 
-/// Connects to `peer`, and returns the connection and the protocol version. Tries the address that the peer advertised, then the one it last connected from, then the configured one. In each case, the handshake verifies that the right node answered.
+/// Connects to `peer`, and returns the connection and the protocol version. Tries the address that the peer
+/// advertised, then the one it last connected from, then the configured one. In each case, the handshake
+/// verifies that the right node answered.
 pub(crate) async fn connect(
     peer: &Peer,
     credentials: &Credentials,
@@ -36,7 +38,8 @@ pub(crate) async fn connect(
     }
 }
 
-/// Connects to the `preferred` address, or to `other` if `preferred` fails or has not answered after [`HEAD_START`].
+/// Connects to the `preferred` address, or to `other` if `preferred` fails or has not answered after
+/// [`HEAD_START`].
 async fn connect_to_first(
     preferred: &Endpoint,
     other: Option<Endpoint>,

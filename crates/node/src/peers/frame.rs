@@ -21,7 +21,8 @@ pub(crate) enum FrameError {
     Io(#[from] std::io::Error),
 }
 
-/// Appends a frame containing `message`. The size is not checked here: the receiver rejects an oversized frame and logs why.
+/// Appends a frame containing `message`. The size is not checked here: the receiver rejects an oversized
+/// frame and logs why.
 pub(crate) fn put(out: &mut BytesMut, message: &impl prost::Message) {
     frame::put(out, Kind::Whole, |out| _ = message.encode(out));
 }
@@ -42,7 +43,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         (self.io, self.buffer)
     }
 
-    /// Returns the next payload, or `None` if the other side closed the connection between frames. Cancel-safe.
+    /// Returns the next payload, or `None` if the other side closed the connection between frames.
+    /// Cancel-safe.
     pub async fn next(&mut self) -> Result<Option<Bytes>, FrameError> {
         loop {
             match frame::take(&mut self.buffer, self.payload_max).map_err(LinkError::from)? {

@@ -1,4 +1,5 @@
-//! A node's generation: the suffix in a name such as `n4~2`, with which a node that has left can rejoin. The data directory stores the full name.
+//! A node's generation: the suffix in a name such as `n4~2`, with which a node that has left can rejoin. The
+//! data directory stores the full name.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::base_name;
@@ -14,7 +15,8 @@ impl Settings {
         self.core.contact.name = name.into();
     }
 
-    /// Renames the node, and adds `members` to the nodes that it contacts to rejoin. Its configuration may list only itself, or nodes that have left.
+    /// Renames the node, and adds `members` to the nodes that it contacts to rejoin. Its configuration may
+    /// list only itself, or nodes that have left.
     pub fn rejoin_as(&mut self, name: &str, members: Vec<Member>) {
         self.rename(name);
         for member in members {
@@ -26,7 +28,8 @@ impl Settings {
         }
     }
 
-    /// Returns these settings with the generation recorded in the data directory. A read error is ignored here, because opening the store reports it.
+    /// Returns these settings with the generation recorded in the data directory. A read error is ignored
+    /// here, because opening the store reports it.
     pub(crate) fn of_data(mut self) -> Self {
         if let Ok(Some(owner)) = Store::owner(&self.file.data)
             && base_name(&owner.node) == base_name(&self.file.node)

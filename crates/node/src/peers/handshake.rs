@@ -1,6 +1,8 @@
 //! The peer handshake, which verifies both nodes' names and cluster, and negotiates a protocol version.
 //!
-//! The caller sends [`MAGIC`] and a [`Hello`] frame. The callee responds with [`MAGIC`] and an [`Answer`] frame, and closes the connection if it rejects the caller. After a successful handshake, the connection carries either the caller's [link](cartwheel_link) or an [inquiry](crate::peers::inquiry).
+//! The caller sends [`MAGIC`] and a [`Hello`] frame. The callee responds with [`MAGIC`] and an [`Answer`]
+//! frame, and closes the connection if it rejects the caller. After a successful handshake, the connection
+//! carries either the caller's [link](cartwheel_link) or an [inquiry](crate::peers::inquiry).
 
 use std::io;
 
@@ -20,7 +22,8 @@ use crate::tls::{Proof, TlsError, Transport};
 
 /// The first bytes of the protocol. HTTP and other protocols never start with them.
 const MAGIC: [u8; 8] = *b"\x89cwheel\n";
-/// The possible first bytes of a TLS connection: a handshake record, or an alert because the other side expected one.
+/// The possible first bytes of a TLS connection: a handshake record, or an alert because the other side
+/// expected one.
 const TLS_RECORDS: [u8; 2] = [0x16, 0x15];
 /// The size limit of each handshake frame, which applies before the caller is authenticated.
 pub(crate) const HELLO_BYTES_MAX: usize = 4096;
@@ -135,7 +138,8 @@ pub(crate) enum HandshakeError {
     /// The callee has already accepted another process under this node's name.
     #[error("refused by the other side: {text}")]
     OwnNameInUse { occupied: BootConflict, text: String },
-    /// This node closed the connection deliberately, to open a new one or because the peer has left the cluster.
+    /// This node closed the connection deliberately, to open a new one or because the peer has left the
+    /// cluster.
     #[error("closed: the peer was silent, changed its address, or left the cluster")]
     Abandoned,
     #[error("closed: the peer is not acknowledging messages")]
@@ -177,12 +181,14 @@ impl HandshakeError {
     }
 }
 
-/// This node's identity in handshakes. The handshake does not require the caller to be a member, because a joining node has to make contact before it can become one.
+/// This node's identity in handshakes. The handshake does not require the caller to be a member, because a
+/// joining node has to make contact before it can become one.
 #[derive(Debug, Default)]
 pub(crate) struct Credentials {
     pub cluster: String,
     pub node: String,
-    /// The cluster's immutable settings, as text. Nodes whose settings differ reject each other, because they would look for keys in the wrong places.
+    /// The cluster's immutable settings, as text. Nodes whose settings differ reject each other, because they
+    /// would look for keys in the wrong places.
     pub shape: String,
     pub address: String,
     pub boot: Option<BootId>,
@@ -197,7 +203,8 @@ impl Credentials {
         Self { cluster: cluster.to_owned(), node: node.to_owned(), ..Self::default() }
     }
 
-    /// Performs the caller's side of the handshake with the node named `callee`, and returns the protocol version.
+    /// Performs the caller's side of the handshake with the node named `callee`, and returns the protocol
+    /// version.
     pub async fn call(
         &self,
         callee: &str,
@@ -247,7 +254,8 @@ impl Credentials {
                 return Err(HandshakeError::Refused(rejection));
             }
         };
-        // Reject the caller if another process has already been accepted under the same name. Older releases send no boot ID, so they are not checked. An inquiry must not affect which process is accepted.
+        // Reject the caller if another process has already been accepted under the same name. Older releases
+        // send no boot ID, so they are not checked. An inquiry must not affect which process is accepted.
         let node = NodeId::from_name(&hello.node);
         let boot = hello.boot().filter(|_| !hello.is_inquiry);
         if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
@@ -294,7 +302,8 @@ impl Credentials {
 
     /// Rejects a node from a different cluster with the same name.
     ///
-    /// This only happens when both sides are certain: each must know its cluster's settled identity, and the caller's store must never have been part of this cluster.
+    /// This only happens when both sides are certain: each must know its cluster's settled identity, and the
+    /// caller's store must never have been part of this cluster.
     fn check_cluster_id(&self, hello: &Hello) -> Result<(), Rejection> {
         let Some(ours) = self.saved_cluster.id() else {
             return Ok(());

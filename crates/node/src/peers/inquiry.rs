@@ -1,6 +1,8 @@
 //! Inquiries, by which one node asks another for its clock, its status, or its record of a key.
 //!
-//! Each inquiry uses a separate connection to the peer port, with the usual TLS and handshake. The caller sends one [`Question`] and gets one [`Reply`]. The core is not involved, so an inquiry can neither repair a key nor make a peer look alive.
+//! Each inquiry uses a separate connection to the peer port, with the usual TLS and handshake. The caller
+//! sends one [`Question`] and gets one [`Reply`]. The core is not involved, so an inquiry can neither repair
+//! a key nor make a peer look alive.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -99,7 +101,8 @@ pub(crate) enum InquiryError {
     Json(#[from] serde_json::Error),
 }
 
-/// The content of a reply, or why there is none. The content is a JSON summary or an encoded record, and is empty if the node has no record.
+/// The content of a reply, or why there is none. The content is a JSON summary or an encoded record, and is
+/// empty if the node has no record.
 pub(crate) type Content = Result<Bytes, InquiryError>;
 
 /// The nodes that the cluster knows, and the links to its active members.

@@ -28,7 +28,8 @@ use crate::tls::Stream;
 
 /// Each peer needs one connection.
 const PEER_CONNECTIONS_MAX: u32 = 1024;
-/// The maximum number of peer connections with an incomplete handshake. At the limit, the oldest is evicted, so that a flood of them cannot lock peers out.
+/// The maximum number of peer connections with an incomplete handshake. At the limit, the oldest is evicted,
+/// so that a flood of them cannot lock peers out.
 const PENDING_MAX: usize = 256;
 
 #[derive(Debug)]
@@ -42,7 +43,8 @@ pub(crate) enum PeerInput {
         bytes: Option<Bytes>,
         priority: Priority,
     },
-    /// Another process has connected under the name of `node`. The server pings the process that is currently accepted as `node`, to find out whether it is still alive.
+    /// Another process has connected under the name of `node`. The server pings the process that is currently
+    /// accepted as `node`, to find out whether it is still alive.
     Contested { node: NodeId },
     /// A reading of a peer's clock.
     Clock(ClockReading),

@@ -1,4 +1,5 @@
-//! The driver of the [`Sender`] for the link to one peer, which connects when the sender asks for it and transfers its bytes.
+//! The driver of the [`Sender`] for the link to one peer, which connects when the sender asks for it and
+//! transfers its bytes.
 //!
 //! The protocol tolerates lost messages, so no task ever waits for a peer.
 
@@ -31,14 +32,16 @@ use crate::planted_bugs::PlantedBug;
 use crate::runtime::{self, Clock};
 use crate::sync::lock;
 
-/// A connection is considered broken if its socket accepts no data for this long. This covers earlier releases, which send no acknowledgements.
+/// A connection is considered broken if its socket accepts no data for this long. This covers earlier
+/// releases, which send no acknowledgements.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct Peer {
     pub name: String,
     address: Mutex<Endpoint>,
-    /// The configured address, if any, which is tried when `address` fails. If all of a cluster's addresses change at once, no member can advertise the new ones.
+    /// The configured address, if any, which is tried when `address` fails. If all of a cluster's addresses
+    /// change at once, no member can advertise the new ones.
     pub configured: Option<Endpoint>,
     last_call_from: Mutex<Option<IpAddr>>,
     link: Mutex<Link>,
@@ -122,7 +125,8 @@ impl Peer {
         self.own_clock.monotonic(tokio::time::Instant::now())
     }
 
-    /// Returns the number of dropped messages by kind. Messages are dropped if the queue is full, the peer is unreachable, or they are too large.
+    /// Returns the number of dropped messages by kind. Messages are dropped if the queue is full, the peer is
+    /// unreachable, or they are too large.
     pub fn dropped(&self) -> BTreeMap<&'static str, u64> {
         lock(&self.link).dropped.clone()
     }
@@ -142,18 +146,21 @@ impl Peer {
     /// Records that the peer has connected from `ip`, and retries immediately, since it is reachable again.
     pub fn on_call(&self, ip: IpAddr) {
         *lock(&self.last_call_from) = Some(ip);
-        // If this machine was paused along with both of its clocks, the new connection is the only sign of it.
+        // If this machine was paused along with both of its clocks, the new connection is the only sign of
+        // it.
         self.doubt_clock();
         self.retry_now();
     }
 
-    /// Returns the address that the peer last connected from, if it advertises a host name. DNS can keep returning a restarted container's old address for a while.
+    /// Returns the address that the peer last connected from, if it advertises a host name. DNS can keep
+    /// returning a restarted container's old address for a while.
     pub(super) fn address_of_last_call(&self, reported: &Endpoint) -> Option<Endpoint> {
         let ip = *lock(&self.last_call_from);
         ip.filter(|_| reported.ip().is_none()).map(|ip| SocketAddr::new(ip, reported.port()).into())
     }
 
-    /// Cuts the reconnect backoff short. Call this when the peer has connected to this node or responded again.
+    /// Cuts the reconnect backoff short. Call this when the peer has connected to this node or responded
+    /// again.
     pub fn retry_now(&self) {
         self.with_sender(Sender::on_peer_returned);
         self.has_work.notify_one();
@@ -173,7 +180,8 @@ impl Peer {
         }
     }
 
-    /// Drops the connection and all queued messages, because the peer has left the cluster permanently. If it reconnects, this node tells it so.
+    /// Drops the connection and all queued messages, because the peer has left the cluster permanently. If it
+    /// reconnects, this node tells it so.
     pub fn disconnect(&self) {
         self.with_sender(Sender::clear);
         self.reconnect();
@@ -215,12 +223,14 @@ impl Peer {
         }
     }
 
-    /// Passes reports to the core, dropping them if it is far behind. Waiting would stall the link, and the next report follows soon.
+    /// Passes reports to the core, dropping them if it is far behind. Waiting would stall the link, and the
+    /// next report follows soon.
     fn pass_reports(&self, peer_inputs: &mpsc::Sender<PeerInput>) {
         self.take_reports().for_each(|report| drop(peer_inputs.try_send(report)));
     }
 
-    /// Passes reports to the core, waiting if necessary: the result of a connection attempt is reported only once, so it must not be dropped.
+    /// Passes reports to the core, waiting if necessary: the result of a connection attempt is reported only
+    /// once, so it must not be dropped.
     async fn report_attempt(&self, peer_inputs: &mpsc::Sender<PeerInput>) {
         for report in self.take_reports() {
             drop(peer_inputs.send(report).await);
@@ -285,7 +295,8 @@ async fn use_connection(
     let (reader, writer) = connection;
     let (reader, buffer) = reader.into_parts();
     tokio::select! {
-        // Stop writing to a connection that is being replaced, and read any acknowledgements before declaring a stall.
+        // Stop writing to a connection that is being replaced, and read any acknowledgements before declaring
+        // a stall.
         biased;
         () = peer.reconnect_requested.notified() => HandshakeError::Abandoned,
         Err(reason) = read_acknowledgements(peer, reader, buffer, peer_inputs) => reason,
@@ -340,7 +351,8 @@ async fn write_messages(
     }
 }
 
-/// Fails if the peer accepts no data for [`WRITE_TIMEOUT`]. Writing all of `out` may take longer on a slow link.
+/// Fails if the peer accepts no data for [`WRITE_TIMEOUT`]. Writing all of `out` may take longer on a slow
+/// link.
 async fn write<W: AsyncWrite + Unpin>(writer: &mut W, mut out: &[u8]) -> Result<(), FrameError> {
     while !out.is_empty() {
         let written = with_timeout(WRITE_TIMEOUT, "writing", writer.write(out)).await?;
@@ -390,7 +402,8 @@ mod tests {
         assert_eq!(message, PING);
         drop(connection);
 
-        // The node may not have noticed the close yet, so resend the message until it arrives on a new connection.
+        // The node may not have noticed the close yet, so resend the message until it arrives on a new
+        // connection.
         let silent = loop {
             peer.send(PING, Priority::Foreground);
             if let Ok((message, connection)) =

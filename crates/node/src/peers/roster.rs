@@ -6,7 +6,8 @@ use std::sync::{Arc, PoisonError, RwLock};
 use cartwheel_core::id::NodeId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
 
-/// The maximum number of connections from nodes that the cluster does not know. These can be joining nodes, or anyone who knows the cluster's name.
+/// The maximum number of connections from nodes that the cluster does not know. These can be joining nodes,
+/// or anyone who knows the cluster's name.
 pub(crate) const UNKNOWN_CALLERS_MAX: usize = 64;
 
 /// Clones share the same state.
@@ -31,7 +32,8 @@ impl Roster {
         self.known.write().unwrap_or_else(PoisonError::into_inner).insert(node);
     }
 
-    /// Reserves one of the [`UNKNOWN_CALLERS_MAX`] slots for `node`. Returns `Ok(None)` for a known node, which needs no slot.
+    /// Reserves one of the [`UNKNOWN_CALLERS_MAX`] slots for `node`. Returns `Ok(None)` for a known node,
+    /// which needs no slot.
     pub fn reserve_for_unknown(&self, node: NodeId) -> Result<Option<OwnedSemaphorePermit>, TryAcquireError> {
         if self.knows(node) {
             return Ok(None);

@@ -1,4 +1,5 @@
-//! The cluster state that this node last sent to its store. The handshake uses it to recognize nodes from another cluster.
+//! The cluster state that this node last sent to its store. The handshake uses it to recognize nodes from
+//! another cluster.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -27,7 +28,8 @@ impl SavedCluster {
         self.load()?.id()
     }
 
-    /// Returns whether `node` has been a member of this cluster with the store in `boot`. Such a node belongs to this cluster, whatever identity it reports.
+    /// Returns whether `node` has been a member of this cluster with the store in `boot`. Such a node belongs
+    /// to this cluster, whatever identity it reports.
     pub fn knows_store(&self, node: &str, boot: Option<BootId>) -> bool {
         let Some(cluster) = self.load() else { return false };
         let Some(boot) = boot else { return false };

@@ -21,14 +21,17 @@ const PROBE_AFTER: Duration = Duration::from_secs(30);
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 const PROBES_MAX: u32 = 3;
 
-/// Makes the operating system close the connection within a minute if the other machine disappears, for example by losing power. A live peer may stay silent indefinitely, because its operating system answers the probes.
+/// Makes the operating system close the connection within a minute if the other machine disappears, for
+/// example by losing power. A live peer may stay silent indefinitely, because its operating system answers
+/// the probes.
 pub(crate) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
     let keepalive =
         TcpKeepalive::new().with_time(PROBE_AFTER).with_interval(PROBE_INTERVAL).with_retries(PROBES_MAX);
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
-/// Limits the unsent data in the socket's buffer. Linux only wakes a writer once a third of the buffer is free, which can be over a megabyte, so a client on a slow link would look as if it were not reading.
+/// Limits the unsent data in the socket's buffer. Linux only wakes a writer once a third of the buffer is
+/// free, which can be over a megabyte, so a client on a slow link would look as if it were not reading.
 #[cfg(target_os = "linux")]
 pub(crate) fn limit_unsent(stream: &TcpStream) {
     const UNSENT_BYTES_MAX: u32 = 128 << 10;
@@ -38,12 +41,15 @@ pub(crate) fn limit_unsent(stream: &TcpStream) {
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn limit_unsent(_: &TcpStream) {}
 
-/// Copies the first received bytes into `buffer` without consuming them. Takes `&mut` because a simulated connection cannot be shared between threads.
+/// Copies the first received bytes into `buffer` without consuming them. Takes `&mut` because a simulated
+/// connection cannot be shared between threads.
 pub(crate) async fn peek(stream: &mut TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
     stream.peek(buffer).await
 }
 
-/// Asks the operating system whether the other side has half-closed or reset the connection, which Tokio may not know yet. Unlike a peek, this detects the end even behind unread bytes, such as pipelined requests or TLS's closing message.
+/// Asks the operating system whether the other side has half-closed or reset the connection, which Tokio may
+/// not know yet. Unlike a peek, this detects the end even behind unread bytes, such as pipelined requests or
+/// TLS's closing message.
 pub(crate) fn has_input_ended(stream: &TcpStream) -> io::Result<bool> {
     let mut poll = Poll::new()?;
     let mut events = Events::with_capacity(1);

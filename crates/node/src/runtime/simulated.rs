@@ -1,6 +1,7 @@
 //! The runtime for a machine simulated by madsim, where the store's workers are tasks.
 //!
-//! The workers run the production code on real files. Between steps, they sleep for a random simulated time determined by the seed, so a crash or another request can fall between a commit and its sync.
+//! The workers run the production code on real files. Between steps, they sleep for a random simulated time
+//! determined by the seed, so a crash or another request can fall between a commit and its sync.
 
 use std::future::{pending, poll_fn};
 use std::io;
@@ -19,7 +20,8 @@ const STEP_MAX: Duration = Duration::from_millis(4);
 
 pub(crate) fn limit_unsent(_: &TcpStream) {}
 
-/// Does nothing. madsim closes the connections of a machine that is killed, and does not support socket options.
+/// Does nothing. madsim closes the connections of a machine that is killed, and does not support socket
+/// options.
 pub(crate) fn keep_alive(_: &TcpStream) -> io::Result<()> {
     Ok(())
 }
@@ -66,7 +68,8 @@ fn jittered(span: Duration) -> Duration {
     span / 2 + span / 2 * share / u32::from(u16::MAX)
 }
 
-/// Returns a unique random number. Not batched, because leftover numbers would leak from one simulation into the next.
+/// Returns a unique random number. Not batched, because leftover numbers would leak from one simulation into
+/// the next.
 pub(crate) fn unique() -> u128 {
     u128::from_le_bytes(super::random())
 }

@@ -36,7 +36,8 @@ impl Access {
             Call::Put(put) => {
                 let action =
                     if put.returns_object { Action::WriteAndReadObject } else { Action::WriteObject };
-                // The bucket is known even if the client has not chosen a key. If the key is too long, the request fails later.
+                // The bucket is known even if the client has not chosen a key. If the key is too long, the
+                // request fails later.
                 let scope = put.key(RequestId(0)).map_or(Scope::Any, |key| Scope::Bucket(Bucket::of(&key)));
                 Self { action, scope }
             }

@@ -1,6 +1,8 @@
-//! Limits on running and queued password checks. Requests with the same name and password share one check, because a client often opens many connections at once.
+//! Limits on running and queued password checks. Requests with the same name and password share one check,
+//! because a client often opens many connections at once.
 //!
-//! A check is deliberately slow, so without a limit, clients that guess passwords could stall everyone else. There is also a per-address limit, so that a single address cannot exhaust the global one.
+//! A check is deliberately slow, so without a limit, clients that guess passwords could stall everyone else.
+//! There is also a per-address limit, so that a single address cannot exhaust the global one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -22,7 +24,8 @@ pub(super) struct PasswordChecks {
 /// The pending checks, keyed by the HMAC of their credentials, with each one's client address and result.
 type Queue = BTreeMap<Vec<u8>, (IpAddr, CheckResult)>;
 
-/// Whether the password is correct, or `None` until the check finishes. If the check is cancelled, the sender is dropped without a result.
+/// Whether the password is correct, or `None` until the check finishes. If the check is cancelled, the sender
+/// is dropped without a result.
 pub(super) type CheckResult = watch::Receiver<Option<bool>>;
 
 pub(super) enum QueuedCheck {

@@ -1,4 +1,5 @@
-//! The TOML file of users and grants. Unknown keys are errors. Every error is a single line that gives the file, the problem and the allowed values.
+//! The TOML file of users and grants. Unknown keys are errors. Every error is a single line that gives the
+//! file, the problem and the allowed values.
 
 use std::collections::BTreeSet;
 
@@ -137,7 +138,8 @@ impl SecurityFile {
         for grant in self.grants {
             grant.add_to(&mut policy)?;
         }
-        // Grants that allow less than they appear to are only warnings, because earlier releases accepted them.
+        // Grants that allow less than they appear to are only warnings, because earlier releases accepted
+        // them.
         for ((_, scope), permissions) in &policy.grants {
             for mistake in permissions.iter().filter_map(|permission| permission.mistake_in(scope)) {
                 tracing::warn!(

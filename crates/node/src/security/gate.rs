@@ -1,6 +1,8 @@
 //! Authentication of clients before the API serves them, and authorization of their requests.
 //!
-//! Checking a password is deliberately slow, and [`PasswordChecks`] limits the number of checks. The gate therefore caches successful checks, keyed by an HMAC that only this process can compute. A client that sends its password with every request only waits for the first check.
+//! Checking a password is deliberately slow, and [`PasswordChecks`] limits the number of checks. The gate
+//! therefore caches successful checks, keyed by an HMAC that only this process can compute. A client that
+//! sends its password with every request only waits for the first check.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -106,7 +108,8 @@ pub(crate) enum Principal {
     User { name: String, policy: Arc<Policy> },
 }
 
-/// A user who has logged in on a connection. Records how they did, so that the node can later check whether the same login would still succeed.
+/// A user who has logged in on a connection. Records how they did, so that the node can later check whether
+/// the same login would still succeed.
 #[derive(Debug)]
 pub(crate) struct Login {
     name: String,
@@ -129,7 +132,8 @@ pub(crate) struct Gate {
     checks: PasswordChecks,
     code: hmac::Key,
     remembered_passwords: Arc<RememberedPasswords>,
-    /// A hash that no password matches, checked when a login is bound to fail for another reason, such as an unknown name. All failures then take equally long, so a client cannot discover which names exist.
+    /// A hash that no password matches, checked when a login is bound to fail for another reason, such as an
+    /// unknown name. All failures then take equally long, so a client cannot discover which names exist.
     dummy_hash: PasswordHash,
 }
 
@@ -188,7 +192,8 @@ impl Gate {
 
     /// Logs a user in. The connection's client certificate can stand in for `password`.
     pub async fn log_in(&self, origin: &Origin, name: &str, password: &str) -> Result<Login, DenialReason> {
-        // Security is disabled, so the client has proven nothing. It has to log in again if security is enabled later.
+        // Security is disabled, so the client has proven nothing. It has to log in again if security is
+        // enabled later.
         let Some(policy) = self.active_policy() else {
             return Ok(Login { name: name.to_owned(), password: None, checked_policy: Weak::new() });
         };
@@ -196,10 +201,12 @@ impl Gate {
         Ok(Login::new(&policy, origin, name))
     }
 
-    /// Returns the principal for an earlier login, with its current permissions. The login is only rechecked if the policy has changed.
+    /// Returns the principal for an earlier login, with its current permissions. The login is only rechecked
+    /// if the policy has changed.
     pub fn principal(&self, origin: &Origin, login: &mut Login) -> Result<Principal, DenialReason> {
         let Some(policy) = self.active_policy() else { return Ok(Principal::Anybody) };
-        // The weak reference keeps the old policy's allocation alive, so a new policy cannot have the same address.
+        // The weak reference keeps the old policy's allocation alive, so a new policy cannot have the same
+        // address.
         if !std::ptr::eq(login.checked_policy.as_ptr(), Arc::as_ptr(&policy)) {
             login.check_again(&policy, origin)?;
             login.checked_policy = Arc::downgrade(&policy);
@@ -248,7 +255,8 @@ impl Gate {
 
     /// Returns a hash that no password matches, for a login that is bound to fail.
     ///
-    /// Hashes can differ in their iteration counts, so the dummy takes the count of some real user. A given name always gets the same count, so trying it repeatedly does not reveal that it does not exist.
+    /// Hashes can differ in their iteration counts, so the dummy takes the count of some real user. A given
+    /// name always gets the same count, so trying it repeatedly does not reveal that it does not exist.
     fn dummy_hash_for(&self, policy: &Policy, name: &str) -> PasswordHash {
         let seed = hmac::sign(&self.code, name.as_bytes());
         let seed = seed.as_ref().first_chunk().map_or(0, |bytes| usize::from_le_bytes(*bytes));
@@ -300,7 +308,8 @@ impl Gate {
         let hash = hash.clone();
         let password = password.to_owned();
         let remembered_passwords = Arc::clone(&self.remembered_passwords);
-        // If the client disconnects, the check continues on its thread, and keeps its queue slot until it finishes.
+        // If the client disconnects, the check continues on its thread, and keeps its queue slot until it
+        // finishes.
         let work = move || {
             let _running = running;
             let is_correct = hash.matches(&password);
@@ -377,7 +386,8 @@ impl Principal {
     }
 }
 
-/// Returns the hash that the password for `name` must match, or `None` if no password is needed. Fails if no password would be accepted.
+/// Returns the hash that the password for `name` must match, or `None` if no password is needed. Fails if no
+/// password would be accepted.
 fn required_hash<'a>(
     policy: &'a Policy,
     origin: &Origin,
@@ -514,7 +524,8 @@ mod tests {
         }
     }
 
-    /// Someone guessing passwords does not delay clients from other addresses, or clients whose password is cached.
+    /// Someone guessing passwords does not delay clients from other addresses, or clients whose password is
+    /// cached.
     #[tokio::test(flavor = "multi_thread")]
     async fn hundreds_of_guesses_do_not_block_other_clients() {
         let gate = Arc::new(gate());

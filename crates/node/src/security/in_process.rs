@@ -1,4 +1,5 @@
-//! In-process test clients for both protocols, which appear to connect over TLS. The test itself has to answer any request that reaches the node.
+//! In-process test clients for both protocols, which appear to connect over TLS. The test itself has to
+//! answer any request that reaches the node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +28,8 @@ use crate::metrics::rejections::Rejections;
 use crate::server::{ClientCall, NodeRequest};
 use crate::tls::{Certificates, Proof, Transport};
 
-/// The size of the buffer between client and node. Large enough for all test messages, so that neither side blocks.
+/// The size of the buffer between client and node. Large enough for all test messages, so that neither side
+/// blocks.
 const PIPE_BYTES: usize = 1 << 20;
 
 /// The node's side of both protocols.
@@ -144,7 +146,8 @@ async fn exchange(api: &Arc<ClientApi>, head: &str, user: Option<&str>, body: &s
     String::from_utf8_lossy(&answer).into_owned()
 }
 
-/// Creates a connection from a client that uses TLS without a certificate. It ends when the sender is dropped.
+/// Creates a connection from a client that uses TLS without a certificate. It ends when the sender is
+/// dropped.
 pub fn connection(api: &Arc<ClientApi>, permit: ConnectionPermit) -> (watch::Sender<bool>, ClientConnection) {
     let from = ([127, 0, 0, 1], 1).into();
     let origin = Origin { address: [127, 0, 0, 1].into(), proof: Proof::NoCertificate };
@@ -160,7 +163,8 @@ pub fn connection(api: &Arc<ClientApi>, permit: ConnectionPermit) -> (watch::Sen
     (stop_sender, client)
 }
 
-/// Returns a policy with security enabled and two users: `alice` needs no password, and `bob` has one that nobody knows.
+/// Returns a policy with security enabled and two users: `alice` needs no password, and `bob` has one that
+/// nobody knows.
 pub(super) fn users() -> Policy {
     let network = "127.0.0.0/8".parse().expect("a network");
     let source = |user: &str, method| Source { grantee: Grantee::Role(user.to_owned()), network, method };

@@ -1,4 +1,5 @@
-//! A marker file that records that security is enabled. A node that loses the cluster state then admits nobody, rather than everybody, until it has learned the users from a peer.
+//! A marker file that records that security is enabled. A node that loses the cluster state then admits
+//! nobody, rather than everybody, until it has learned the users from a peer.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -7,7 +8,8 @@ use super::policy::Policy;
 
 const FILE: &str = "secured";
 
-/// Updates the marker in the data directory `data` to match `policy`. If the policy does not say whether security is enabled, the marker decides.
+/// Updates the marker in the data directory `data` to match `policy`. If the policy does not say whether
+/// security is enabled, the marker decides.
 pub(super) fn reconcile(data: &Path, policy: &mut Policy) {
     let path = data.join(FILE);
     let changed = match (policy.enabled, path.exists()) {

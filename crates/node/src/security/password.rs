@@ -1,4 +1,5 @@
-//! Password hashing with PBKDF2-HMAC-SHA-256. The text form is `$pbkdf2-sha256$i=600000$SALT$HASH`, with the salt and hash in unpadded base64.
+//! Password hashing with PBKDF2-HMAC-SHA-256. The text form is `$pbkdf2-sha256$i=600000$SALT$HASH`, with the
+//! salt and hash in unpadded base64.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -51,7 +52,8 @@ impl PasswordHash {
         self.iterations.get()
     }
 
-    /// Returns whether `password` matches. Deliberately slow, so do not call it on a thread that other tasks need.
+    /// Returns whether `password` matches. Deliberately slow, so do not call it on a thread that other tasks
+    /// need.
     pub fn matches(&self, password: &str) -> bool {
         let Self { iterations, salt, hash } = self;
         pbkdf2::verify(PBKDF2_HMAC_SHA256, *iterations, salt, password.as_bytes(), hash).is_ok()

@@ -101,7 +101,8 @@ pub(crate) enum GrantMistake {
 }
 
 impl Permission {
-    /// If granting this permission in `scope` allows less than it appears to, explains why and what to write instead.
+    /// If granting this permission in `scope` allows less than it appears to, explains why and what to write
+    /// instead.
     pub fn mistake_in(self, scope: &Scope) -> Option<GrantMistake> {
         let permission = self.name();
         let text = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
@@ -165,7 +166,8 @@ pub struct MissingType {
 }
 
 impl Scope {
-    /// Creates a scope that covers everything if there is no type, and all buckets of the type if there is no bucket.
+    /// Creates a scope that covers everything if there is no type, and all buckets of the type if there is no
+    /// bucket.
     pub fn new(bucket_type: Option<&str>, bucket: Option<&str>) -> Result<Self, MissingType> {
         let bytes = |name: &str| name.as_bytes().to_vec();
         match (bucket_type.map(bytes), bucket) {
@@ -252,7 +254,8 @@ impl Policy {
         self.grants.entry((grantee, scope)).or_default().insert(permission);
     }
 
-    /// Combines two policies. If both define a user or group, `self` takes precedence. The sources and grants of both apply.
+    /// Combines two policies. If both define a user or group, `self` takes precedence. The sources and grants
+    /// of both apply.
     pub fn merged_over(&self, other: &Self) -> Self {
         let mut merged = other.clone();
         merged.enabled = self.enabled.or(other.enabled);
@@ -289,7 +292,8 @@ impl Policy {
         })
     }
 
-    /// Returns whether `permission` is granted in `scope` to the user, to a group that they belong to directly or indirectly, or to all users.
+    /// Returns whether `permission` is granted in `scope` to the user, to a group that they belong to
+    /// directly or indirectly, or to all users.
     pub fn allows(&self, user: &str, permission: Permission, scope: &Scope) -> bool {
         if !self.users.contains_key(user) {
             return false;
@@ -303,9 +307,11 @@ impl Policy {
         })
     }
 
-    /// Returns how `user` must authenticate when connecting from `address`, or `None` if they may not connect from there.
+    /// Returns how `user` must authenticate when connecting from `address`, or `None` if they may not connect
+    /// from there.
     ///
-    /// The most specific source wins: one for this user beats one for all users, and then a narrower network beats a wider one. Ties go to the stricter method.
+    /// The most specific source wins: one for this user beats one for all users, and then a narrower network
+    /// beats a wider one. Ties go to the stricter method.
     pub fn method(&self, user: &str, address: IpAddr) -> Option<Method> {
         // An IPv4 client on an IPv6 socket must match IPv4 networks.
         let address = address.to_canonical();

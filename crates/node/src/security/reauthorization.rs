@@ -5,7 +5,8 @@ use std::sync::Arc;
 use super::access::Access;
 use super::gate::{Denial, DenialReason, Gate, Login, Origin, Principal};
 
-/// A check that a user still has permission for one action. The code that runs the action calls [`check`](Self::check) before each part.
+/// A check that a user still has permission for one action. The code that runs the action calls
+/// [`check`](Self::check) before each part.
 pub(crate) struct Reauthorization {
     gate: Arc<Gate>,
     origin: Origin,

@@ -1,6 +1,8 @@
-//! The table of permissions: every request that a client can send over either protocol, and the permissions that it requires.
+//! The table of permissions: every request that a client can send over either protocol, and the permissions
+//! that it requires.
 //!
-//! [`Access`](super::Access) finds a request's row, and no request is served without one. The tests send every route and every message as every kind of client.
+//! [`Access`](super::Access) finds a request's row, and no request is served without one. The tests send
+//! every route and every message as every kind of client.
 
 use super::policy::Permission::{self, *};
 
@@ -43,7 +45,8 @@ table! {
     /// Checking whether the process is running and accepting requests: `/health`, `/health/checks`, `/ready`.
     Probe: Everybody,
     LogIn: Everybody,
-    /// Reading information that reveals no data: `/ping`, `/`, `/stats`, the node's name and version, and the client's own ID.
+    /// Reading information that reveals no data: `/ping`, `/`, `/stats`, the node's name and version, and the
+    /// client's own ID.
     GetNodeInfo: Users,
 
     ReadObject: Granted(&[Get]),

@@ -1,6 +1,8 @@
-//! The part of the security policy that is stored in the cluster state. Operators can change it on any node, and gossip spreads it.
+//! The part of the security policy that is stored in the cluster state. Operators can change it on any node,
+//! and gossip spreads it.
 //!
-//! Each user, group, source and grant is a separate entry in the cluster's metadata. An entry's name is a JSON array, such as `["grant","alice","riak_kv.get","default","carts"]`, and its value is JSON too.
+//! Each user, group, source and grant is a separate entry in the cluster's metadata. An entry's name is a
+//! JSON array, such as `["grant","alice","riak_kv.get","default","carts"]`, and its value is JSON too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -79,7 +81,8 @@ impl Entry {
         serde_json::json!(list).to_string().into_bytes()
     }
 
-    /// Parses an entry's name. Returns `None` for an entry that this release does not know, and must therefore leave unchanged.
+    /// Parses an entry's name. Returns `None` for an entry that this release does not know, and must
+    /// therefore leave unchanged.
     pub fn of_name(name: &[u8]) -> Option<Self> {
         let list: Vec<String> = serde_json::from_slice(name).ok()?;
         let list: Vec<&str> = list.iter().map(String::as_str).collect();

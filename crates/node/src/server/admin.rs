@@ -9,7 +9,8 @@ use crate::admin::cluster::{
 };
 use crate::security::{self, SecurityRequest};
 
-/// The maximum number of pending admin calls. A commit waits for the disk, but operators rarely run more than one at a time.
+/// The maximum number of pending admin calls. A commit waits for the disk, but operators rarely run more than
+/// one at a time.
 const CALLS_MAX: usize = 256;
 
 pub(crate) type AdminSender = oneshot::Sender<Result<AdminAnswer, AdminError>>;

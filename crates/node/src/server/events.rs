@@ -11,7 +11,8 @@ use tokio::time::Instant;
 /// The logger for the core's events. Per-request events are only logged at the `debug` and `trace` levels.
 pub(crate) struct EventLog {
     me: NodeId,
-    /// Nodes from other clusters that have already been logged. They keep sending messages, so each is only logged once.
+    /// Nodes from other clusters that have already been logged. They keep sending messages, so each is only
+    /// logged once.
     foreign_nodes: BTreeSet<NodeId>,
     large_keys: LargeKeys,
 }
@@ -24,7 +25,8 @@ struct LargeKeys {
 
 impl LargeKeys {
     const TOKENS_MAX: usize = 10_000;
-    /// How long until the set is cleared. A key can then be logged again, because its siblings may have been merged and grown back.
+    /// How long until the set is cleared. A key can then be logged again, because its siblings may have been
+    /// merged and grown back.
     const FORGOTTEN_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
     fn is_new(&mut self, key: &Key, now: Instant) -> bool {

@@ -1,4 +1,5 @@
-//! The node's flight recorder, which writes all of the core's inputs to `flight/` in the data directory. It is on by default. If it fails, the node continues without it.
+//! The node's flight recorder, which writes all of the core's inputs to `flight/` in the data directory. It
+//! is on by default. If it fails, the node continues without it.
 
 use std::sync::atomic::Ordering;
 
@@ -16,7 +17,8 @@ const DIRECTORY: &str = "flight";
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FlightReport {
     pub recorded: u64,
-    /// The number of inputs dropped since startup because the disk was too slow or failed. Nothing after the first dropped input can be replayed.
+    /// The number of inputs dropped since startup because the disk was too slow or failed. Nothing after the
+    /// first dropped input can be replayed.
     pub dropped: u64,
     pub bytes: u64,
     pub failed: Option<String>,
@@ -77,7 +79,8 @@ impl Flight {
         self.recorder.as_ref()?.due()
     }
 
-    /// Hands buffered inputs to the recorder's thread once there are enough of them or they are old enough. Never blocks. The recorder must leave `free_min` bytes free on the disk.
+    /// Hands buffered inputs to the recorder's thread once there are enough of them or they are old enough.
+    /// Never blocks. The recorder must leave `free_min` bytes free on the disk.
     pub fn flush_if_due(&mut self, now: Instant, free_min: impl FnOnce() -> u64) {
         let Some(recorder) = &mut self.recorder else { return };
         if recorder.due().is_none_or(|due| due > now) {

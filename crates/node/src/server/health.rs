@@ -37,7 +37,8 @@ impl Server {
         }
     }
 
-    /// The failure detector probes one member at a time, so an idle node in a large cluster would otherwise be slow to notice that it is cut off.
+    /// The failure detector probes one member at a time, so an idle node in a large cluster would otherwise
+    /// be slow to notice that it is cut off.
     fn ping_all_if_alone(&mut self) {
         if !std::mem::take(&mut self.has_heard_peer) && self.node.status().serves() {
             let status = self.node.status();

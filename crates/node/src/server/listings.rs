@@ -14,7 +14,8 @@ pub(crate) enum ListingCall {
     Cancel(CallId),
 }
 
-/// The channel for a listing's parts, or for the error that ends it. It has room for one part, because the next is only requested once the previous one has been consumed.
+/// The channel for a listing's parts, or for the error that ends it. It has room for one part, because the
+/// next is only requested once the previous one has been consumed.
 pub(crate) type PartSender = mpsc::Sender<Result<Part, ListingError>>;
 
 impl Server {
@@ -39,7 +40,8 @@ impl Server {
     pub(super) fn on_listing_part(&mut self, ListingReply { call, result }: ListingReply) {
         let ends = result.as_ref().map_or(true, |part| part.is_last);
         let Some(parts) = self.listings.get(&call) else { return };
-        // A caller that has gone away has sent a `Cancel`. If it could not, the listing times out in the core.
+        // A caller that has gone away has sent a `Cancel`. If it could not, the listing times out in the
+        // core.
         let is_received = parts.try_send(result).is_ok();
         if ends || !is_received {
             self.listings.remove(&call);

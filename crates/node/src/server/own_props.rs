@@ -1,4 +1,5 @@
-//! The properties that operators have set, for an export. Defaults are omitted, because they belong to the cluster.
+//! The properties that operators have set, for an export. Defaults are omitted, because they belong to the
+//! cluster.
 
 use cartwheel_core::bucket::Props;
 use cartwheel_riak::props::{Owner, OwnerProps, read, render};

@@ -14,7 +14,8 @@ impl Server {
     pub(super) fn check_members(&mut self) {
         let status = self.node.status();
         let cluster = status.cluster();
-        // A node with a stale copy may still have writes to hand off. The core decides when its data can be quarantined.
+        // A node with a stale copy may still have writes to hand off. The core decides when its data can be
+        // quarantined.
         let is_yielding =
             matches!(status.held_back(self.now.monotonic), Some(NotReadyReason::OldCopy { .. }));
         if self.may_rejoin && cluster.is_gone(status.node()) && !is_yielding {
@@ -76,7 +77,8 @@ impl Server {
     }
 }
 
-/// An earlier release would keep using the original N, so its quorums would not overlap with the other nodes'.
+/// An earlier release would keep using the original N, so its quorums would not overlap with the other
+/// nodes'.
 fn check_releases(cluster: &Cluster, nodes: &[NodeId]) -> Result<(), AdminError> {
     let Some(old) = nodes.iter().find(|node| !can_raise_n(&cluster.members[node].contact.value)) else {
         return Ok(());

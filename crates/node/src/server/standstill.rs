@@ -1,6 +1,9 @@
 //! Protection against starting requests that nobody is waiting for any more.
 //!
-//! While a node is paused, its operating system keeps accepting connections and requests. Their clients time out, retry their writes on other nodes, and then go on to replace or delete the values. Running the original attempts would undo that. TCP cannot distinguish such a client from one that has merely half-closed its connection, so the node only inspects sockets after a pause.
+//! While a node is paused, its operating system keeps accepting connections and requests. Their clients time
+//! out, retry their writes on other nodes, and then go on to replace or delete the values. Running the
+//! original attempts would undo that. TCP cannot distinguish such a client from one that has merely
+//! half-closed its connection, so the node only inspects sockets after a pause.
 
 use std::time::Duration;
 
@@ -47,7 +50,8 @@ impl PauseDetector {
     ) -> Option<Step> {
         self.note_running(now);
         let waited = now.duration_since(received_at);
-        // Timeouts have millisecond resolution. Only a request without a timeout gets extra time for a large value, so an ordinary wait must not set one.
+        // Timeouts have millisecond resolution. Only a request without a timeout gets extra time for a large
+        // value, so an ordinary wait must not set one.
         let notable = if step.timeout.is_some() { Duration::from_millis(1) } else { PAUSE_MIN };
         if waited >= notable.min(self.request_timeout) {
             step.timeout = Some(step.timeout.unwrap_or(self.request_timeout).checked_sub(waited)?);

@@ -8,7 +8,8 @@ use crate::admin::cluster::AdminError;
 use crate::admin::types::TypeReport;
 
 impl Server {
-    /// Returns `None` if clients cannot use the type. A node that is not serving fails instead, because it may just not have learned of the type yet.
+    /// Returns `None` if clients cannot use the type. A node that is not serving fails instead, because it
+    /// may just not have learned of the type yet.
     pub(super) fn props_of(&self, owner: &Owner) -> Result<Option<OwnerProps>, AdminError> {
         let status = self.node.status();
         if status.cluster().has_type(owner.bucket_type()) {
@@ -34,7 +35,8 @@ impl Server {
 
     fn props_of_any(&self, owner: &Owner) -> OwnerProps {
         let status = self.node.status();
-        // In Riak, one member (the claimant) is responsible for types. Here any member will do, as long as all nodes report the same one.
+        // In Riak, one member (the claimant) is responsible for types. Here any member will do, as long as
+        // all nodes report the same one.
         let claimant = status.cluster().active().next().map(|node| self.peers.name(node)).unwrap_or_default();
         OwnerProps::of(&status, owner, claimant)
     }

@@ -25,7 +25,8 @@ impl std::fmt::Debug for CallerTls {
 }
 
 impl CallerTls {
-    /// Loads the CA certificate `ca` and, if the client has one, the certificate and key in `identity`, all in PEM format. Errors give the file and the problem.
+    /// Loads the CA certificate `ca` and, if the client has one, the certificate and key in `identity`, all
+    /// in PEM format. Errors give the file and the problem.
     pub fn new(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, FileError<TlsFileError>> {
         let ca = FileContent::read(ca)?;
         let failed = |error| ca.invalid(TlsFileError::ProtocolVersions(error));

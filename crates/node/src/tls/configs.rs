@@ -21,9 +21,12 @@ pub(super) struct Configs {
 }
 
 impl Configs {
-    /// Configures mutual TLS: each peer presents a certificate, and verifies that the other's is signed by the cluster's CA.
+    /// Configures mutual TLS: each peer presents a certificate, and verifies that the other's is signed by
+    /// the cluster's CA.
     ///
-    /// A node's certificate must list its name as a DNS name. The caller verifies that it has reached the right node. The callee compares the certificate with the name that the caller sends in the peer handshake, which runs inside TLS.
+    /// A node's certificate must list its name as a DNS name. The caller verifies that it has reached the
+    /// right node. The callee compares the certificate with the name that the caller sends in the peer
+    /// handshake, which runs inside TLS.
     pub fn for_peers(files: &[FileContent], node: &str) -> Result<Self, FileError<TlsFileError>> {
         let [ca, certificate, own_key] = files else { unreachable!("`Transport` passes three files") };
         let roots = authorities(ca)?;

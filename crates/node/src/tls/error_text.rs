@@ -4,7 +4,8 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-/// Describes in one line why a connection ended. With TLS, this error is the caller's only sign that it was rejected.
+/// Describes in one line why a connection ended. With TLS, this error is the caller's only sign that it was
+/// rejected.
 pub(crate) fn describe_io_error(error: &io::Error) -> String {
     match tls_error(error) {
         Some(tls_error) => format!("TLS: {}", describe_tls_error(tls_error)),

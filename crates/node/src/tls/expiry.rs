@@ -1,4 +1,5 @@
-//! Reports and advance warnings of certificate expiry. A chain is only valid while all of its certificates are.
+//! Reports and advance warnings of certificate expiry. A chain is only valid while all of its certificates
+//! are.
 
 use std::sync::Mutex;
 use std::time::Duration;

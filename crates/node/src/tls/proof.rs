@@ -34,7 +34,8 @@ impl Proof {
         Self::Certificate { common_name, names: names.collect() }
     }
 
-    /// Returns whether the other side's certificate contains the DNS name `name`. Without TLS, every name is accepted.
+    /// Returns whether the other side's certificate contains the DNS name `name`. Without TLS, every name is
+    /// accepted.
     pub fn proves_name(&self, name: &str) -> bool {
         match self {
             Self::NoTls => true,

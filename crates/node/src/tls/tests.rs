@@ -56,7 +56,8 @@ impl Authority {
     }
 }
 
-/// Connects `caller` to `callee`, which should be n2, and returns each side's result. The caller only learns that it was accepted when it gets a response, so both sides send a byte.
+/// Connects `caller` to `callee`, which should be n2, and returns each side's result. The caller only learns
+/// that it was accepted when it gets a response, so both sides send a byte.
 async fn connect(caller: &Transport, callee: &Transport) -> (Result<u8, TlsError>, Result<Proof, TlsError>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address: SocketAddr = listener.local_addr().expect("an address");

@@ -60,7 +60,9 @@ impl Transport {
         let read = move |files: &[FileContent], present: Option<&Configs>| {
             let new = read(files)?;
             let Some(problem) = new.problem() else { return Ok(new) };
-            // Reject a bad replacement, because open connections would hide the problem until they close. If the current certificate has a problem too, the new one is no worse, and peers may trust more authorities than this node does.
+            // Reject a bad replacement, because open connections would hide the problem until they close. If
+            // the current certificate has a problem too, the new one is no worse, and peers may trust more
+            // authorities than this node does.
             if present.is_some_and(|present| present.problem().is_none()) {
                 return Err(problem);
             }
@@ -90,7 +92,8 @@ impl Transport {
         Ok(Box::new(TlsConnector::from(client).connect(server, stream).await?))
     }
 
-    /// Performs the TLS handshake on an incoming connection, if TLS is configured. Also returns the caller's proven identity.
+    /// Performs the TLS handshake on an incoming connection, if TLS is configured. Also returns the caller's
+    /// proven identity.
     pub async fn accept(&self, stream: impl ByteStream + 'static) -> Result<(Stream, Proof), TlsError> {
         let Some(tls) = &self.0 else { return Ok((Box::new(stream), Proof::NoTls)) };
         let acceptor = TlsAcceptor::from(Arc::clone(&tls.files.present().server));

@@ -1,6 +1,9 @@
 //! PBS trials on the protocol core, over a network that applies each trial's message delays.
 //!
-//! The paper's coordinators are not replicas, but Cartwheel's puts are coordinated by a home, so the key has N + 1 homes here. The last one coordinates the puts with a quorum of W + 1, and its local write takes no time. Another node coordinates the gets, and asks only the first N homes. No timer fires after startup, and disks take no time.
+//! The paper's coordinators are not replicas, but Cartwheel's puts are coordinated by a home, so the key has
+//! N + 1 homes here. The last one coordinates the puts with a quorum of W + 1, and its local write takes no
+//! time. Another node coordinates the gets, and asks only the first N homes. No timer fires after startup,
+//! and disks take no time.
 //!
 //! The full simulator would work too, but its oracles and background work are too slow for a million trials.
 
@@ -80,7 +83,8 @@ impl Cluster {
         cluster
     }
 
-    /// Writes the key and reads it immediately. Also reads at each time at which a read would first see the write on one more replica. All reads use the same delays.
+    /// Writes the key and reads it immediately. Also reads at each time at which a read would first see the
+    /// write on one more replica. All reads use the same delays.
     pub fn trial(&mut self, delays: &[Delays]) -> Outcome {
         let Model { n, r, w, .. } = self.model;
         let writer = usize::from(n);
@@ -97,8 +101,9 @@ impl Cluster {
         self.context = written.context();
 
         let mut times = vec![0];
-        times
-            .extend(delays.iter().map(|delay| delay.write.saturating_sub(write_ns + delay.read)).filter(|ns| *ns > 0));
+        times.extend(
+            delays.iter().map(|delay| delay.write.saturating_sub(write_ns + delay.read)).filter(|ns| *ns > 0),
+        );
         for after_ns in &times {
             let options = ReadOptions { r: Quorum::Count(r), n: Some(n), ..ReadOptions::default() };
             self.request(*after_ns, reader, ClientOp::Get(options));

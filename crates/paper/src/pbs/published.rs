@@ -10,8 +10,8 @@ use crate::{Comparison, Lab, Row, Section};
 /// R and W for each row of table 4.
 const QUORUMS: [(u8, u8); 6] = [(1, 1), (1, 2), (2, 1), (2, 2), (3, 1), (1, 3)];
 
-/// For each set of latencies and each row: the 99.9th percentiles of reads and of writes, and the time until 99.9 % of the reads are
-/// consistent, in milliseconds.
+/// For each set of latencies and each row: the 99.9th percentiles of reads and of writes, and the time until
+/// 99.9 % of the reads are consistent, in milliseconds.
 const TABLE_4: [(PublishedLatencies, [[&str; 3]; 6]); 4] = [
     (
         LnkdSsd,
@@ -163,7 +163,8 @@ fn latency(row: Row, published: &str, tolerance: f64, error: f64) -> Row {
     by_chance(row.published(Some(published)).within(published * tolerance + rounding), difference, error)
 }
 
-/// Attributes a difference to sampling error if it is small enough. Both numbers are estimates, so their difference has a larger standard error than ours alone.
+/// Attributes a difference to sampling error if it is small enough. Both numbers are estimates, so their
+/// difference has a larger standard error than ours alone.
 fn by_chance(row: Row, difference: f64, error: f64) -> Row {
     let why = "few trials lie beyond this percentile, and the difference is within three standard errors";
     row.explained(difference.abs() <= 3.0 * std::f64::consts::SQRT_2 * error, why)
@@ -186,7 +187,8 @@ fn probability(row: Row, published: &str) -> Row {
 }
 
 impl Experiment {
-    /// The published time must lie in the 99% interval of the authors' estimator. The true quantile was not published.
+    /// The published time must lie in the 99% interval of the authors' estimator. The true quantile was not
+    /// published.
     fn visibility(&self, published: f64, tolerance: f64, error: f64) -> [Row; 2] {
         let [low, high] =
             [0.005, 0.995].map(|share| self.core.first_crossing_ms(self.model.latencies.grid_ms(), share));

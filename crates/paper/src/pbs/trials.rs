@@ -46,7 +46,8 @@ impl Network {
         Self { wars: latencies.wars(), between_sites, delays: vec![Delays::default(); n.into()] }
     }
 
-    /// Samples the delays for one trial. In a WAN, the writer and the reader are each at the site of a random replica.
+    /// Samples the delays for one trial. In a WAN, the writer and the reader are each at the site of a random
+    /// replica.
     fn sample(&mut self, draws: &mut Draws) -> &[Delays] {
         let sites = [(); 2].map(|()| draws.index(self.delays.len()));
         let distance = self.between_sites.as_ref().map_or(0, |distance| distance.sample(draws));
@@ -68,9 +69,11 @@ impl Network {
 fn by_formula(Model { r, w, .. }: Model, delays: &mut [Delays]) -> Outcome {
     let (_, last, _) = delays.select_nth_unstable_by_key(usize::from(w) - 1, |delay| delay.write + delay.ack);
     let write_ns = last.write + last.ack;
-    let (_, last, _) = delays.select_nth_unstable_by_key(usize::from(r) - 1, |delay| delay.read + delay.response);
+    let (_, last, _) =
+        delays.select_nth_unstable_by_key(usize::from(r) - 1, |delay| delay.read + delay.response);
     let read_ns = last.read + last.response;
-    let visible_ns = delays[..r.into()].iter().map(|delay| delay.write.saturating_sub(write_ns + delay.read)).min();
+    let visible_ns =
+        delays[..r.into()].iter().map(|delay| delay.write.saturating_sub(write_ns + delay.read)).min();
     Outcome { write_ns, read_ns, visible_ns: visible_ns.unwrap_or(0) }
 }
 
@@ -124,7 +127,8 @@ impl Trials {
         quantile_ms(&self.read_ns, 0.999)
     }
 
-    /// Returns the standard errors of the 99.9th percentiles: of reads, of writes, and of the time until reads are consistent.
+    /// Returns the standard errors of the 99.9th percentiles: of reads, of writes, and of the time until
+    /// reads are consistent.
     pub fn p999_errors_ms(&self) -> [f64; 3] {
         [&self.read_ns, &self.write_ns, &self.visible_ns].map(|sorted| {
             // The number of trials below the true percentile is binomially distributed.
@@ -142,7 +146,8 @@ impl Trials {
         self.visible_ns.partition_point(|ns| *ns as f64 <= ms * 1e6) as f64 / self.visible_ns.len() as f64
     }
 
-    /// Returns the `share` quantile of the authors' estimator. They run 50,000 trials at each time on a grid and take the first time at which at most 50 are stale, which is itself a random variable.
+    /// Returns the `share` quantile of the authors' estimator. They run 50,000 trials at each time on a grid
+    /// and take the first time at which at most 50 are stale, which is itself a random variable.
     pub fn first_crossing_ms(&self, grid_ms: f64, share: f64) -> f64 {
         let mut not_yet = 1.0;
         let has_crossed = |ms: &f64| {
@@ -188,7 +193,8 @@ mod tests {
 
     #[test]
     fn the_error_of_a_percentile_is_that_of_its_distribution() {
-        // For an exponential tail, the error is the mean divided by the square root of the number of trials beyond the percentile.
+        // For an exponential tail, the error is the mean divided by the square root of the number of trials
+        // beyond the percentile.
         let exponential = |rank| (-1e8 * libm::log(1.0 - f64::from(rank) / 1e6)) as u64;
         let sorted: Vec<u64> = (0..1_000_000).map(exponential).collect();
         let trials = Trials { write_ns: sorted.clone(), read_ns: vec![5; 1000], visible_ns: sorted };

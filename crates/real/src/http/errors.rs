@@ -5,10 +5,12 @@ use cartwheel_core::{ClientError, Key, QuorumKind};
 use cartwheel_riak::ErrorCode;
 use http::Response;
 
-/// An indeterminate failure: the request may or may not have been applied, and the checker must allow for both.
+/// An indeterminate failure: the request may or may not have been applied, and the checker must allow for
+/// both.
 pub const UNKNOWN: ClientError = ClientError::Timeout { needed: 1, got: 0 };
 
-/// Takes the kind of error from the response's error code, and its numbers from the `X-Cartwheel-Error` header.
+/// Takes the kind of error from the response's error code, and its numbers from the `X-Cartwheel-Error`
+/// header.
 pub fn parse(key: &Key, response: &Response<Bytes>) -> ClientError {
     let header = response.headers().get("x-cartwheel-error");
     let text = header.and_then(|text| text.to_str().ok()).unwrap_or_default();

@@ -27,8 +27,8 @@ pub enum OpError {
     Context(String),
 }
 
-/// Decodes the operation in `body` for a value of `kind`, and the context of the client's last read. `precision` is for
-/// HyperLogLogs.
+/// Decodes the operation in `body` for a value of `kind`, and the context of the client's last read.
+/// `precision` is for HyperLogLogs.
 pub fn decode(kind: Kind, precision: u8, body: &Bytes) -> Result<(Op, Option<Context>), OpError> {
     let mut request: OperationJson = serde_json::from_slice(body).map_err(|_| OpError::Json(body.clone()))?;
     let context =
@@ -163,7 +163,8 @@ fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
     texts.collect()
 }
 
-/// Encodes a value, for example as `{"type":"set","value":["a"],"context":"..."}`. Only sets and maps need a context.
+/// Encodes a value, for example as `{"type":"set","value":["a"],"context":"..."}`. Only sets and maps need a
+/// context.
 pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -> String {
     let kind = value.kind();
     let context = context.filter(|_| matches!(kind, Kind::Set | Kind::Map)).map(|context| {

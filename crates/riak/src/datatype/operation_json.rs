@@ -4,7 +4,8 @@ use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-/// A JSON value whose objects keep duplicate field names, because every one of those operations must be applied.
+/// A JSON value whose objects keep duplicate field names, because every one of those operations must be
+/// applied.
 pub enum OperationJson {
     /// The fields, in the order in which the client sent them.
     Object(Vec<(String, OperationJson)>),

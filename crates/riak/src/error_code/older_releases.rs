@@ -1,4 +1,6 @@
-//! Derives an error code from the error text, for Riak and for nodes before 0.1.1, which send no codes. No other Rust code parses these texts. A text can quote keys, patterns and values, so only its start and end are matched.
+//! Derives an error code from the error text, for Riak and for nodes before 0.1.1, which send no codes. No
+//! other Rust code parses these texts. A text can quote keys, patterns and values, so only its start and end
+//! are matched.
 
 use super::ErrorCode::{self, *};
 use crate::http::Response;
@@ -55,7 +57,8 @@ const INVALID: &[&str] = &[
     "Invalid max_results",
     "Invalid term regular expression",
     "Can not use term regular expression",
-    // Riak also reports crashes with this prefix, and those can happen after a write, so match more than the prefix.
+    // Riak also reports crashes with this prefix, and those can happen after a write, so match more than the
+    // prefix.
     "Error processing incoming message: vclock cannot be decoded",
     "Error processing incoming message: a message of",
 ];

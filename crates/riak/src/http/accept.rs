@@ -3,10 +3,11 @@
 use http::HeaderMap;
 use http::header::{ACCEPT, ACCEPT_ENCODING, HeaderName};
 
-/// The ranges of an `Accept` or `Accept-Encoding` header, most preferred first. If there are none, the client accepts
-/// everything.
+/// The ranges of an `Accept` or `Accept-Encoding` header, most preferred first. If there are none, the client
+/// accepts everything.
 ///
-/// Among ranges of equal quality, the last one is preferred, as in Riak. Riak's PHP client sends `*/*, multipart/mixed`, and needs siblings as `multipart/mixed`.
+/// Among ranges of equal quality, the last one is preferred, as in Riak. Riak's PHP client sends
+/// `*/*, multipart/mixed`, and needs siblings as `multipart/mixed`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct AcceptHeader(Vec<String>);
 
@@ -54,8 +55,8 @@ fn range(text: &str) -> Option<(u16, String)> {
     Some((quality, range))
 }
 
-/// Converts a quality to thousandths: `0.25` becomes 250. An invalid number counts as 1, so that a client with a malformed
-/// preference still gets a response.
+/// Converts a quality to thousandths: `0.25` becomes 250. An invalid number counts as 1, so that a client
+/// with a malformed preference still gets a response.
 fn thousandths(quality: &str) -> u16 {
     let (whole, fraction) = quality.split_once('.').unwrap_or((quality, ""));
     let digits: String = fraction.chars().chain("000".chars()).take(3).collect();

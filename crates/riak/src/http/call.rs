@@ -121,7 +121,8 @@ impl Call {
     }
 }
 
-/// Parses the `X-Cartwheel-Request-Id` header, which contains 32 hexadecimal digits. The client chooses the ID and reuses it for retries, so that the request is not executed twice.
+/// Parses the `X-Cartwheel-Request-Id` header, which contains 32 hexadecimal digits. The client chooses the
+/// ID and reuses it for retries, so that the request is not executed twice.
 pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Refusal> {
     let Some(header) = headers.get(const { HeaderName::from_static("x-cartwheel-request-id") }) else {
         return Ok(None);
@@ -133,7 +134,8 @@ pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Refusal> {
     u128::from_str_radix(digits, 16).map(|id| Some(RequestId(id))).map_err(|_| Refusal::RequestId)
 }
 
-/// Parses the `X-Cartwheel-Attempt` header: the number of earlier attempts that a node may have executed. It is ignored unless the client also sends a request ID.
+/// Parses the `X-Cartwheel-Attempt` header: the number of earlier attempts that a node may have executed. It
+/// is ignored unless the client also sends a request ID.
 pub(super) fn attempt(headers: &HeaderMap) -> Result<u32, Refusal> {
     let Some(header) = headers.get(const { HeaderName::from_static("x-cartwheel-attempt") }) else {
         return Ok(0);

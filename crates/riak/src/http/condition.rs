@@ -1,7 +1,7 @@
 //! Evaluates the preconditions of a request, in the order of RFC 9110, section 13.2.2.
 //!
-//! To check the preconditions of a write or a delete, the node reads the key first, like Riak. **This is not atomic**: the
-//! preconditions of two concurrent requests can both hold.
+//! To check the preconditions of a write or a delete, the node reads the key first, like Riak. **This is not
+//! atomic**: the preconditions of two concurrent requests can both hold.
 
 use std::time::{Duration, SystemTime};
 
@@ -52,7 +52,8 @@ impl EntityTags {
 fn date(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {
     let mut lines = headers.get_all(name).iter();
     let text = lines.next().filter(|_| lines.next().is_none())?.to_str().ok()?;
-    // `httpdate` rejects an incorrect weekday and years before 1970, but such dates must still act as conditions.
+    // `httpdate` rejects an incorrect weekday and years before 1970, but such dates must still act as
+    // conditions.
     let parse = |text: &str| {
         let (day, rest) = text.split_at(text.find([',', ' '])?);
         ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"].iter().find_map(
@@ -154,7 +155,8 @@ impl Preconditions {
         self.response(Resource { exists: true, etag: Some(etag), modified: Some(modified) })
     }
 
-    /// Returns the response if a precondition does not hold for a resource that exists but has neither an entity tag nor a date.
+    /// Returns the response if a precondition does not hold for a resource that exists but has neither an
+    /// entity tag nor a date.
     pub fn refusal_without_tag(&self) -> Option<Response> {
         self.response(Resource { exists: true, ..Resource::default() })
     }
@@ -168,8 +170,8 @@ fn etag_of(siblings: &Siblings) -> Option<String> {
     })
 }
 
-/// Parses the condition that the coordinator of a put checks. It checks `If-None-Match: *` a second time, directly
-/// before the write. This is not atomic either.
+/// Parses the condition that the coordinator of a put checks. It checks `If-None-Match: *` a second time,
+/// directly before the write. This is not atomic either.
 pub(super) fn for_put(headers: &HeaderMap) -> Result<Option<Condition>, Refusal> {
     let must_be_new = EntityTags::parse(headers, &IF_NONE_MATCH).is_some_and(|tags| tags.has("*"));
     let not_modified = fields::context(headers, IF_NOT_MODIFIED)?.map(Condition::NotModified);
@@ -182,8 +184,8 @@ mod tests {
 
     use super::*;
 
-    /// The columns are a read and a write of the object `t`, and a write of a key that was deleted or never existed. The
-    /// object was written, and the key deleted, on 22 November 2026 at 08:36:55.
+    /// The columns are a read and a write of the object `t`, and a write of a key that was deleted or never
+    /// existed. The object was written, and the key deleted, on 22 November 2026 at 08:36:55.
     const CASES: &str = r#"
         200 200 412 412 If-Match: "t"
         200 200 412 412 If-Match: "s", "t" ,

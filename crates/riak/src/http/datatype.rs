@@ -1,7 +1,8 @@
-//! Requests for data types, `/types/T/buckets/B/datatypes[/K]`, and for Riak's legacy counters, `/buckets/B/counters/K`.
+//! Requests for data types, `/types/T/buckets/B/datatypes[/K]`, and for Riak's legacy counters,
+//! `/buckets/B/counters/K`.
 //!
-//! The bucket type determines the kind of the values. The node's HTTP server looks up the properties of [`DataType::bucket`],
-//! passes them to [`DataType::check_bucket`], and only then reads the body.
+//! The bucket type determines the kind of the values. The node's HTTP server looks up the properties of
+//! [`DataType::bucket`], passes them to [`DataType::check_bucket`], and only then reads the body.
 
 use std::time::Duration;
 
@@ -36,7 +37,8 @@ pub struct DataType {
     pub(crate) fill: Fill,
     includes_context: bool,
     invalid_bytes: InvalidBytes,
-    /// The comma-separated data types that the client expects. Needed because their operations look the same in JSON.
+    /// The comma-separated data types that the client expects. Needed because their operations look the same
+    /// in JSON.
     expected_kinds: Option<String>,
     pub timeout: Option<Duration>,
     pub(crate) attempt: u32,
@@ -118,7 +120,8 @@ impl DataType {
         self.check.map(ClientOp::Get)
     }
 
-    /// Returns the final response if a precondition does not hold, or if the read failed. If an earlier attempt of the same `request` has already changed the key, the preconditions are considered to hold.
+    /// Returns the final response if a precondition does not hold, or if the read failed. If an earlier
+    /// attempt of the same `request` has already changed the key, the preconditions are considered to hold.
     pub(crate) fn check_preconditions(
         &self,
         request: RequestId,
@@ -143,7 +146,8 @@ impl DataType {
         matches!(self.verb, Verb::Read(_) | Verb::Change { returns_value: true, .. })
     }
 
-    /// Returns the bucket's data type, or an error response if the bucket does not fit the request. `props` is `None` if the bucket type does not exist.
+    /// Returns the bucket's data type, or an error response if the bucket does not fit the request. `props`
+    /// is `None` if the bucket type does not exist.
     pub fn check_bucket(&self, props: Option<&EffectiveProps>) -> Result<BucketDataType, Box<Response>> {
         let refuse =
             |status, text: &str| Err(Box::new(ErrorCode::WrongType.add_to(response::text(status, text))));
@@ -186,8 +190,8 @@ impl DataType {
         with(response::text(StatusCode::MOVED_PERMANENTLY, text), LOCATION, location.as_bytes())
     }
 
-    /// Returns the key, or `None` for a read without a key. If the node has to generate the key, retries of the same
-    /// `request` get the same key.
+    /// Returns the key, or `None` for a read without a key. If the node has to generate the key, retries of
+    /// the same `request` get the same key.
     pub fn key(&self, request: RequestId) -> Result<Option<Key>, Refusal> {
         match (&self.key, &self.verb) {
             (Some(key), _) => Ok(Some(key.clone())),

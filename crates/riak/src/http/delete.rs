@@ -16,8 +16,8 @@ use super::refusal::Refusal;
 use super::response::{self, Response, with};
 use super::route::BucketPath;
 
-/// If the client sends no context, the node has to read the key first. A tombstone without a context would not replace any of
-/// the existing versions.
+/// If the client sends no context, the node has to read the key first. A tombstone without a context would
+/// not replace any of the existing versions.
 #[derive(Clone, Debug)]
 pub struct Delete {
     pub key: Key,
@@ -50,7 +50,8 @@ impl Delete {
         })
     }
 
-    /// Returns the client's context if it is enough to delete the key. Returns `None` if the node has to read the key first, because the client sent no context or there are preconditions to check.
+    /// Returns the client's context if it is enough to delete the key. Returns `None` if the node has to read
+    /// the key first, because the client sent no context or there are preconditions to check.
     pub fn context(&self) -> Option<&Context> {
         self.context.as_ref().filter(|_| self.preconditions.is_empty())
     }
@@ -63,7 +64,8 @@ impl Delete {
         ClientOp::Get(self.read)
     }
 
-    /// Returns the context for the tombstone, given the result of the read, or the final response as an error. An earlier attempt of the same `request` may already have deleted the key.
+    /// Returns the context for the tombstone, given the result of the read, or the final response as an
+    /// error. An earlier attempt of the same `request` may already have deleted the key.
     pub fn context_from_read(
         &self,
         request: RequestId,

@@ -57,7 +57,8 @@ pub fn is_json(headers: &HeaderMap) -> bool {
     media_type.trim_ascii().eq_ignore_ascii_case(b"application/json")
 }
 
-/// Parses the media type and its charset. Other parameters, such as a multipart boundary, stay in the media type.
+/// Parses the media type and its charset. Other parameters, such as a multipart boundary, stay in the media
+/// type.
 fn content_type(headers: &HeaderMap) -> Result<(Bytes, Option<Bytes>), Refusal> {
     let header = headers.get(CONTENT_TYPE).ok_or(Refusal::NoContentType)?;
     let text = String::from_utf8_lossy(header.as_bytes()).into_owned();
@@ -109,11 +110,13 @@ fn indexes(headers: &HeaderMap) -> Result<Vec<Pair>, Refusal> {
     })
 }
 
-/// Splits the value of an index header. Like Riak, it splits only at a comma that is followed by white space: `50.1,14.4` is
-/// one value.
+/// Splits the value of an index header. Like Riak, it splits only at a comma that is followed by white space:
+/// `50.1,14.4` is one value.
 fn split_values(mut values: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
-    while let Some(comma) = values.windows(2).position(|pair| pair[0] == b',' && pair[1].is_ascii_whitespace()) {
+    while let Some(comma) =
+        values.windows(2).position(|pair| pair[0] == b',' && pair[1].is_ascii_whitespace())
+    {
         parts.push(&values[..comma]);
         values = &values[comma + 2..];
     }

@@ -102,7 +102,8 @@ impl Get {
         Ok(siblings::render(form, answer, &vclock, &rendered, bucket_and_form, "Accept, Accept-Encoding"))
     }
 
-    /// Returns a response without the object if a precondition does not hold, or if the client already has the object.
+    /// Returns a response without the object if a precondition does not hold, or if the client already has
+    /// the object.
     fn without_object(&self, etag: &str, modified: SystemTime) -> Option<Response> {
         self.preconditions.refusal_of_object(etag, modified)
     }

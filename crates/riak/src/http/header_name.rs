@@ -1,11 +1,13 @@
-//! The capitalization of header names. HTTP ignores it, but some Riak clients do not: the PHP and Erlang clients only find the context in `X-Riak-Vclock`, not in `x-riak-vclock`.
+//! The capitalization of header names. HTTP ignores it, but some Riak clients do not: the PHP and Erlang
+//! clients only find the context in `X-Riak-Vclock`, not in `x-riak-vclock`.
 
 use super::fields::{INDEX_PREFIX, META_PREFIX};
 
-/// Spells the name of a response header like Riak: `X-Riak-Vclock`, `ETag`, but `x-riak-index-age_int`. `name` is in lower
-/// case.
+/// Spells the name of a response header like Riak: `X-Riak-Vclock`, `ETag`, but `x-riak-index-age_int`.
+/// `name` is in lower case.
 ///
-/// Riak returns the name of a metadata field as its writer spelled it. Cartwheel stores it in lower case: `X-Riak-Meta-color`.
+/// Riak returns the name of a metadata field as its writer spelled it. Cartwheel stores it in lower case:
+/// `X-Riak-Meta-color`.
 pub fn spell_header_name(name: &str) -> String {
     if let Some(field) = name.strip_prefix(META_PREFIX) {
         return format!("X-Riak-Meta-{field}");

@@ -48,7 +48,8 @@ impl Index {
         }
         let returns_terms = flag(&head.query, "return_terms")? && index_request.has_terms;
         let is_streamed = flag(&head.query, "stream")?;
-        // In a query string, `+` stands for a space. A client may have sent the continuation without percent-encoding it.
+        // In a query string, `+` stands for a space. A client may have sent the continuation without
+        // percent-encoding it.
         let after = head.query.text("continuation").map(|token| token.replace(' ', "+").into_bytes());
         let listing = Listing {
             query: index_request.query.clone(),
@@ -94,7 +95,8 @@ impl Index {
 
     pub fn whole(&self, entries: &[Entry]) -> Response {
         let continuation = self.continuation(entries.len(), entries.last());
-        let continuation = continuation.map(|token| format!("\"continuation\":\"{token}\",")).unwrap_or_default();
+        let continuation =
+            continuation.map(|token| format!("\"continuation\":\"{token}\",")).unwrap_or_default();
         response::json(StatusCode::OK, format!("{{{continuation}{}}}", self.json_field(entries.iter())))
     }
 

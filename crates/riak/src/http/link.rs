@@ -32,7 +32,8 @@ impl PathForm {
     }
 }
 
-/// Parses a `Link` header, skipping the link to the bucket (`rel="up"`). Every response has one and clients may send it back, but it does not belong to the value.
+/// Parses a `Link` header, skipping the link to the bucket (`rel="up"`). Every response has one and clients
+/// may send it back, but it does not belong to the value.
 pub(super) fn parse(header: &str) -> Result<Vec<Link>, Refusal> {
     let mut links = Vec::new();
     for item in header.split(',').map(str::trim).filter(|item| !item.is_empty()) {

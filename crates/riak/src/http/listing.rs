@@ -3,8 +3,8 @@
 //! A bucket's legacy path can also return its properties.
 //!
 //! With `keys=true`, the response is a single object. With `keys=stream`, it is a sequence of objects:
-//! `{"keys":[..]}{"keys":[..]}`. Without either, it is `{}`. Errors have the same form, `{"error":".."}`, because the head of
-//! the response has already been sent.
+//! `{"keys":[..]}{"keys":[..]}`. Without either, it is `{}`. Errors have the same form, `{"error":".."}`,
+//! because the head of the response has already been sent.
 
 use std::time::Duration;
 
@@ -44,7 +44,8 @@ pub struct ListRequest {
     pub form: ResponseForm,
     timeout: Option<Duration>,
     invalid_bytes: InvalidBytes,
-    /// If set, the response also contains the bucket's properties. [`all`](Self::all) and [`opening`](Self::opening) then need the result of this request.
+    /// If set, the response also contains the bucket's properties. [`all`](Self::all) and
+    /// [`opening`](Self::opening) then need the result of this request.
     pub props: Option<BucketProps>,
 }
 
@@ -61,7 +62,8 @@ impl ListRequest {
             _ => ResponseForm::Nothing,
         };
         let timeout = head.query.text("timeout").map(|text| match text.parse::<i64>() {
-            // A timeout that has already expired (zero or less) leads to the same response as one that expires later.
+            // A timeout that has already expired (zero or less) leads to the same response as one that
+            // expires later.
             Ok(millis) => Ok(Duration::from_millis(u64::try_from(millis).unwrap_or(0))),
             Err(_) => Err(Refusal::Timeout(text.to_owned())),
         });
@@ -122,7 +124,8 @@ impl ListRequest {
         json!({ "error": index::reason(error) }).to_string().into()
     }
 
-    /// Returns the response for an error that is not reported in the body of the listing, or `None` if the caller must use [`error`](Self::error) instead.
+    /// Returns the response for an error that is not reported in the body of the listing, or `None` if the
+    /// caller must use [`error`](Self::error) instead.
     pub fn refusal(&self, error: &ListingError) -> Option<Response> {
         match error {
             ListingError::NoType => Some(response::no_such_type()),

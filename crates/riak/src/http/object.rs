@@ -14,7 +14,8 @@ use super::response::{self, Response, set, with};
 use crate::content::{Content, ContentError};
 use crate::{datatype, vtag};
 
-/// The same as the limit on request headers. Protocol buffers can store more fields, but few HTTP clients could read them.
+/// The same as the limit on request headers. Protocol buffers can store more fields, but few HTTP clients
+/// could read them.
 const CUSTOM_HEADERS_MAX: usize = 1_000;
 
 pub(super) struct RenderedVersion {
@@ -125,7 +126,8 @@ pub(super) fn undecodable(error: &ContentError) -> Response {
         .add_to(response::text(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")))
 }
 
-/// Truncates the time of a write to the whole seconds of an HTTP date. Also clamps it to the year 9999, the last that HTTP dates support, because a faulty clock can report a later time.
+/// Truncates the time of a write to the whole seconds of an HTTP date. Also clamps it to the year 9999, the
+/// last that HTTP dates support, because a faulty clock can report a later time.
 pub(super) fn modified(written_at: WallTime) -> SystemTime {
     const YEAR_10000: u64 = 253_402_300_800;
     SystemTime::UNIX_EPOCH + Duration::from_secs((written_at.0 / 1_000_000).min(YEAR_10000 - 1))

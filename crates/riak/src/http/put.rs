@@ -64,7 +64,8 @@ impl Put {
         put.check().map(|()| put)
     }
 
-    /// Rejects requests whose response the client would not accept, and index entries that are too long for the store. This must happen before the write.
+    /// Rejects requests whose response the client would not accept, and index entries that are too long for
+    /// the store. This must happen before the write.
     fn check(&self) -> Result<(), Refusal> {
         if self.returns_object && !self.accept.admits(&String::from_utf8_lossy(&self.raw_content_type)) {
             return Err(Refusal::NotAcceptable);
@@ -88,7 +89,8 @@ impl Put {
         (!self.preconditions.is_empty()).then(|| ClientOp::Get(self.read))
     }
 
-    /// Returns the final response if a precondition does not hold, or if the read failed. If an earlier attempt of the same `request` has already changed the key, the preconditions are considered to hold.
+    /// Returns the final response if a precondition does not hold, or if the read failed. If an earlier
+    /// attempt of the same `request` has already changed the key, the preconditions are considered to hold.
     pub fn check_preconditions(
         &self,
         request: RequestId,

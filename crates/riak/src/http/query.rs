@@ -36,11 +36,17 @@ impl<'a> Query<'a> {
     }
 
     pub fn text(&self, name: &str) -> Option<&str> {
-        self.parameters.iter().find(|parameter| parameter.name == name).map(|parameter| parameter.text.as_str())
+        self.parameters
+            .iter()
+            .find(|parameter| parameter.name == name)
+            .map(|parameter| parameter.text.as_str())
     }
 
     pub fn bytes(&self, name: &str) -> Option<Vec<u8>> {
-        self.parameters.iter().find(|parameter| parameter.name == name).map(|parameter| parameter.bytes.clone())
+        self.parameters
+            .iter()
+            .find(|parameter| parameter.name == name)
+            .map(|parameter| parameter.bytes.clone())
     }
 
     pub fn invalid_bytes(&self) -> InvalidBytes {
@@ -55,7 +61,8 @@ impl<'a> Query<'a> {
         self.write_options_with("w")
     }
 
-    /// Returns the options for the read of a delete and for its tombstone. `rw` is the default for `r` and `w`.
+    /// Returns the options for the read of a delete and for its tombstone. `rw` is the default for `r` and
+    /// `w`.
     pub fn delete_options(&self) -> Result<(ReadOptions, WriteOptions), Refusal> {
         let name = |name| if self.text(name).is_some() { name } else { "rw" };
         Ok((self.read_options_with(name("r"))?, self.write_options_with(name("w"))?))
@@ -187,7 +194,8 @@ impl<'a> Query<'a> {
         Ok(Some(Quorum::Count(count)))
     }
 
-    /// Returns the number of nodes in `quorum`, after checking it against N. The result is meaningless for the default quorum, which is always valid.
+    /// Returns the number of nodes in `quorum`, after checking it against N. The result is meaningless for
+    /// the default quorum, which is always valid.
     fn count(&self, quorum: Quorum) -> Result<u8, Refusal> {
         let n = self.n()?.unwrap_or(self.defaults.n);
         quorum.resolve(Quorum::One, n).or(match quorum {

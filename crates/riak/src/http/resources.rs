@@ -1,8 +1,8 @@
-//! Serves the path `/`, which lists the available paths by the names of Riak's resources. Some clients use this list to
-//! find the paths for their requests.
+//! Serves the path `/`, which lists the available paths by the names of Riak's resources. Some clients use
+//! this list to find the paths for their requests.
 //!
-//! Riak lists a resource once for each of its paths. A JSON object has only one value for each name, so here the value is the
-//! path that clients use.
+//! Riak lists a resource once for each of its paths. A JSON object has only one value for each name, so here
+//! the value is the path that clients use.
 
 use http::header::{LINK, VARY};
 use http::{HeaderMap, StatusCode};

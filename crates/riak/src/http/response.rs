@@ -14,7 +14,8 @@ use super::refusal::Refusal;
 use crate::ErrorCode;
 use crate::serve::Unavailable;
 
-/// A complete response. For a HEAD request, the node's HTTP server omits the body; the headers still contain its length.
+/// A complete response. For a HEAD request, the node's HTTP server omits the body; the headers still contain
+/// its length.
 pub type Response = http::Response<Bytes>;
 
 /// The header with Cartwheel's own, more detailed error message. The body contains Riak's text.
@@ -72,7 +73,8 @@ pub(super) fn set(response: &mut Response, name: HeaderName, value: &[u8]) {
     response.headers_mut().insert(name, header_value(value));
 }
 
-/// Sets headers whose values the node generates. They share one buffer, because allocations are significant in the cost of a get.
+/// Sets headers whose values the node generates. They share one buffer, because allocations are significant
+/// in the cost of a get.
 pub(super) fn set_texts<const N: usize>(response: &mut Response, headers: [(HeaderName, &dyn Display); N]) {
     let mut buffer = BytesMut::with_capacity(256);
     for (name, text) in headers {
@@ -84,16 +86,16 @@ pub(super) fn set_texts<const N: usize>(response: &mut Response, headers: [(Head
     }
 }
 
-/// Converts stored bytes to a header value. Other APIs can store bytes that are not allowed in headers. They are escaped, so
-/// that a stored value cannot inject a header.
+/// Converts stored bytes to a header value. Other APIs can store bytes that are not allowed in headers. They
+/// are escaped, so that a stored value cannot inject a header.
 pub(super) fn header_value(value: &[u8]) -> HeaderValue {
     HeaderValue::from_bytes(value)
         .or_else(|_| HeaderValue::from_str(&value.escape_ascii().to_string()))
         .unwrap_or_else(|_| HeaderValue::from_static(""))
 }
 
-/// Creates the response for a key without a value. If the key was deleted, the response contains the context of the
-/// tombstone.
+/// Creates the response for a key without a value. If the key was deleted, the response contains the context
+/// of the tombstone.
 pub(super) fn not_found(answer: &Answer, format: ContextFormat) -> Response {
     let mut response = text(StatusCode::NOT_FOUND, "not found\n");
     if !answer.siblings.is_empty() {
@@ -164,7 +166,8 @@ pub fn failed(error: &ClientError) -> Response {
 fn in_riaks_words(error: &ClientError) -> Response {
     let own_text = || format!("{error}\n");
     let (status, body) = match error {
-        // A failed condition and the removal of a missing element are normal outcomes, so they get no detailed error header.
+        // A failed condition and the removal of a missing element are normal outcomes, so they get no
+        // detailed error header.
         ClientError::Unfit(UnmetCondition::Found) => return plain_page(StatusCode::PRECONDITION_FAILED),
         ClientError::Unfit(_) => return plain_page(StatusCode::CONFLICT),
         // Riak crashes in this case, and clients get this text.

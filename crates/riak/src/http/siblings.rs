@@ -1,4 +1,5 @@
-//! Creates responses with several versions (status 300): a list of their tags, or a multipart body with all versions.
+//! Creates responses with several versions (status 300): a list of their tags, or a multipart body with all
+//! versions.
 
 use bytes::Bytes;
 use cartwheel_core::Answer;
@@ -52,8 +53,8 @@ fn list(versions: &[RenderedVersion]) -> Response {
     response::text(StatusCode::MULTIPLE_CHOICES, format!("Siblings:\n{tags}"))
 }
 
-/// Creates the multipart response. Riak's Python client needs the CRLF before the first boundary and the one after the
-/// last.
+/// Creates the multipart response. Riak's Python client needs the CRLF before the first boundary and the one
+/// after the last.
 fn parts(siblings: &Siblings, versions: &[RenderedVersion], bucket_and_form: (&[u8], PathForm)) -> Response {
     let boundary = boundary(siblings, versions);
     let mut body = Vec::new();

@@ -1,6 +1,7 @@
 //! Fetches and updates of data types.
 //!
-//! The bucket type determines the kind of the values. Buckets of the default type contain Riak's legacy counters.
+//! The bucket type determines the kind of the values. Buckets of the default type contain Riak's legacy
+//! counters.
 
 mod op;
 mod values;
@@ -27,7 +28,8 @@ use super::versions::context_of;
 use crate::datatype::{self, kind_name};
 use crate::http::Defaults;
 
-/// Returns the kind of the values in `bucket`. `props` are its effective properties, or `None` if the bucket type does not exist.
+/// Returns the kind of the values in `bucket`. `props` are its effective properties, or `None` if the bucket
+/// type does not exist.
 pub fn kind_of(bucket: &Bucket, props: Option<&EffectiveProps>) -> Result<Kind, Refusal> {
     let Some(props) = props else { return Err(Refusal::NoDataTypeOf(bucket.bucket_type.clone())) };
     match props.datatype {
@@ -42,7 +44,8 @@ fn has_context(kind: Kind) -> bool {
     matches!(kind, Kind::Set | Kind::Map)
 }
 
-/// Treats a quorum or timeout of zero as missing. `basho/riak-go-client` sends zero for every update option that the program has not set. Riak then waits for at least one replica, and uses its default timeout.
+/// Treats a quorum or timeout of zero as missing. `basho/riak-go-client` sends zero for every update option
+/// that the program has not set. Riak then waits for at least one replica, and uses its default timeout.
 fn non_zero(value: Option<u32>) -> Option<u32> {
     value.filter(|value| *value > 0)
 }
@@ -178,7 +181,8 @@ impl DtUpdate {
     }
 }
 
-/// A request to read or update one of Riak's legacy counters, which live in buckets of the default type that keep siblings.
+/// A request to read or update one of Riak's legacy counters, which live in buckets of the default type that
+/// keep siblings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LegacyCounter {
     pub bucket: Bucket,

@@ -25,7 +25,8 @@ pub struct Delete {
 }
 
 impl Delete {
-    /// Returns `None` if the bucket or the key is empty: no such key can exist, so there is nothing to delete.
+    /// Returns `None` if the bucket or the key is empty: no such key can exist, so there is nothing to
+    /// delete.
     pub fn new(request: &RpbDelReq, defaults: &Defaults) -> Result<Option<Self>, Refusal> {
         let n = defaults.n;
         let key = match key_of(request.bucket_type.as_deref(), &request.bucket, &request.key) {
@@ -63,7 +64,8 @@ impl Delete {
         ClientOp::Get(self.read)
     }
 
-    /// Returns the context for the tombstone, given the result of the read, or `None` if the key does not exist and there is nothing to delete.
+    /// Returns the context for the tombstone, given the result of the read, or `None` if the key does not
+    /// exist and there is nothing to delete.
     pub fn context_from_read(answer: &Answer) -> Option<Context> {
         answer.siblings.is_found().then(|| answer.context())
     }

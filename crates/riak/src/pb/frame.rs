@@ -1,4 +1,5 @@
-//! Encodes and decodes frames. A frame consists of the length of the rest (`u32`, big-endian), the message code (`u8`) and the message.
+//! Encodes and decodes frames. A frame consists of the length of the rest (`u32`, big-endian), the message
+//! code (`u8`) and the message.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
@@ -58,7 +59,9 @@ fn put_head(out: &mut BytesMut, code: u8, length: usize) {
     out.put_u8(code);
 }
 
-/// Returns the size of the first frame in `buffer`, including the message code but not the length field, or `None` if the length field is still incomplete. Detects an invalid size before the rest of the frame is received.
+/// Returns the size of the first frame in `buffer`, including the message code but not the length field, or
+/// `None` if the length field is still incomplete. Detects an invalid size before the rest of the frame is
+/// received.
 pub fn announced(buffer: &[u8], max: usize) -> Result<Option<usize>, FrameError> {
     let Some(length) = buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
     match u32::from_be_bytes(*length) as usize {

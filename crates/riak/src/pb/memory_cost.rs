@@ -1,4 +1,5 @@
-//! Estimates the memory that a decoded message needs in addition to its encoded bytes. Each list element becomes a separate struct, although its encoding can be as short as two bytes.
+//! Estimates the memory that a decoded message needs in addition to its encoded bytes. Each list element
+//! becomes a separate struct, although its encoding can be as short as two bytes.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
@@ -24,8 +25,8 @@ enum MessageKind {
 }
 
 impl MessageKind {
-    /// Returns the size of the field `tag` if it is an element of a list, and its kind if it is a message that contains
-    /// lists.
+    /// Returns the size of the field `tag` if it is an element of a list, and its kind if it is a message
+    /// that contains lists.
     fn field(self, tag: u32) -> (usize, Option<Self>) {
         match (self, tag) {
             (Self::Put, 4) => (0, Some(Self::Content)),

@@ -1,4 +1,5 @@
-//! The Rust types for the messages in `proto/riak.proto`, with their message codes. `just protos` generates the included file.
+//! The Rust types for the messages in `proto/riak.proto`, with their message codes. `just protos` generates
+//! the included file.
 
 use prost::Message;
 

@@ -102,7 +102,8 @@ impl Put {
     }
 }
 
-/// The client's context alone is not a condition. If both conditions are set, the stronger one wins: the key must not exist.
+/// The client's context alone is not a condition. If both conditions are set, the stronger one wins: the key
+/// must not exist.
 fn condition(request: &RpbPutReq, context: &Context) -> Option<Condition> {
     match (request.if_none_match, request.if_not_modified) {
         (Some(true), _) => Some(Condition::NoneMatch),

@@ -1,4 +1,5 @@
-//! The encoding of quorums as 32-bit numbers. Small numbers are literal counts. Symbolic quorums, such as `all`, use values just below the maximum.
+//! The encoding of quorums as 32-bit numbers. Small numbers are literal counts. Symbolic quorums, such as
+//! `all`, use values just below the maximum.
 
 use cartwheel_core::Quorum;
 
@@ -42,8 +43,8 @@ pub(super) fn optional(code: Option<u32>, n: u8) -> Result<Option<Quorum>, Refus
     Ok(Some(quorum).filter(|quorum| *quorum != Quorum::Default))
 }
 
-/// Decodes the number of distinct nodes that must confirm a request. The protocol encodes it like a quorum, but the core needs
-/// a number.
+/// Decodes the number of distinct nodes that must confirm a request. The protocol encodes it like a quorum,
+/// but the core needs a number.
 pub(super) fn confirms(code: Option<u32>, n: u8) -> Result<Option<u8>, Refusal> {
     Ok(optional(code, n)?.map(|quorum| match quorum {
         Quorum::Count(count) => count,

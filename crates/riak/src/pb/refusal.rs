@@ -95,7 +95,8 @@ impl Refusal {
         RpbErrorResp { errmsg: Bytes::from(self.to_string()), ..RpbErrorResp::default() }
     }
 
-    /// Returns the message for a client that has asked for error codes. `is_last` is whether the node closes the connection after it.
+    /// Returns the message for a client that has asked for error codes. `is_last` is whether the node closes
+    /// the connection after it.
     pub fn message_with_code(&self, is_last: bool) -> RpbErrorResp {
         RpbErrorResp { code: Some(self.code().name().into()), closes: Some(is_last), ..self.message() }
     }
@@ -116,7 +117,8 @@ impl Refusal {
         }
     }
 
-    /// Returns whether the node closes the connection after this error. Riak does so after errors that make it crash.
+    /// Returns whether the node closes the connection after this error. Riak does so after errors that make
+    /// it crash.
     pub fn closes(&self) -> bool {
         matches!(
             self,

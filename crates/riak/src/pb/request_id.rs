@@ -1,6 +1,9 @@
-//! Request IDs. The client chooses the ID and reuses it for retries, so that the request is not executed twice.
+//! Request IDs. The client chooses the ID and reuses it for retries, so that the request is not executed
+//! twice.
 //!
-//! Riak's messages have no such ID. In Cartwheel, every write message has a `request_id` field with the number 1000. It contains 16 bytes: the big-endian form of the 32 digits in the `X-Cartwheel-Request-Id` HTTP header. Riak ignores unknown fields, so clients can send the ID to both.
+//! Riak's messages have no such ID. In Cartwheel, every write message has a `request_id` field with the
+//! number 1000. It contains 16 bytes: the big-endian form of the 32 digits in the `X-Cartwheel-Request-Id`
+//! HTTP header. Riak ignores unknown fields, so clients can send the ID to both.
 
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;

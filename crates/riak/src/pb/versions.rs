@@ -31,7 +31,8 @@ fn content(version: &Version, extent: Extent) -> Result<Content, Refusal> {
         Value::DataType(value) => crate::datatype::as_content(value),
         Value::Tombstone => Content::default(),
     };
-    // A `u32` of seconds overflows in the year 2106. Later times are omitted, because an error would let one faulty clock make the value unreadable.
+    // A `u32` of seconds overflows in the year 2106. Later times are omitted, because an error would let one
+    // faulty clock make the value unreadable.
     let seconds = u32::try_from(version.written_at.0 / 1_000_000).ok();
     Ok(Content {
         value: match extent {

@@ -30,7 +30,8 @@ impl PropertyError {
         Self { name: name.to_owned(), problem: Problem::Ours(sentence.into()) }
     }
 
-    /// Converts an error from the core. Returns `None` if the bucket type does not exist, which is not a problem with any one property.
+    /// Converts an error from the core. Returns `None` if the bucket type does not exist, which is not a
+    /// problem with any one property.
     pub fn of(error: &PropsError) -> Option<Self> {
         let ours = |name: &str| Some(Self::ours(name, error.to_string()));
         match error {

@@ -1,4 +1,5 @@
-//! Converts properties from and to messages of the protocol-buffers API, which have a field for each property.
+//! Converts properties from and to messages of the protocol-buffers API, which have a field for each
+//! property.
 
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
@@ -50,7 +51,8 @@ pub fn from_message(m: &RpbBucketProps) -> Map<String, Value> {
     props
 }
 
-/// `props` is the result of [`render`](super::render()). Properties without a field in the message are omitted.
+/// `props` is the result of [`render`](super::render()). Properties without a field in the message are
+/// omitted.
 pub fn to_message(props: &Map<String, Value>) -> RpbBucketProps {
     let number = |name: &str| props.get(name)?.as_u64().and_then(|number| u32::try_from(number).ok());
     let quorum = |name: &str| {
@@ -98,7 +100,8 @@ pub fn to_message(props: &Map<String, Value>) -> RpbBucketProps {
     }
 }
 
-/// Converts a function to the JSON form in which properties are returned, so that the fixed functions can be recognized.
+/// Converts a function to the JSON form in which properties are returned, so that the fixed functions can be
+/// recognized.
 fn function(function: &RpbModFun) -> Value {
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     json!({ "mod": text(&function.module), "fun": text(&function.function) })

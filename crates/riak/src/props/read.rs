@@ -52,7 +52,8 @@ fn set(props: &mut Props, name: &str, value: &Value, n: u8) -> Result<(), Proper
     Ok(())
 }
 
-/// Accepts a property that refers to Erlang functions only if it has its fixed value, because Cartwheel cannot run them.
+/// Accepts a property that refers to Erlang functions only if it has its fixed value, because Cartwheel
+/// cannot run them.
 fn check_fixed(name: &str, value: &Value) -> Result<(), PropertyError> {
     if fixed_props().iter().any(|(known, fixed_value)| *known == name && fixed_value == value) {
         return Ok(());

@@ -44,7 +44,8 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
             && *context == Context::default()
             && !found.siblings.is_found()
         {
-            // The conditions hold because of the tombstones that were read, so the write must replace them rather than become their sibling.
+            // The conditions hold because of the tombstones that were read, so the write must replace them
+            // rather than become their sibling.
             *context = found.context();
         }
     }
@@ -68,7 +69,8 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
     Ok(delete.render(&write.after_attempts(delete.attempt).run(node).await))
 }
 
-/// Reads the bucket's properties first, because they determine the data type. Awaits `body` only for an update that the bucket allows, and holds on to it until the update completes.
+/// Reads the bucket's properties first, because they determine the data type. Awaits `body` only for an
+/// update that the bucket allows, and holds on to it until the update completes.
 pub async fn data_type<B: AsRef<Bytes>>(
     node: &impl Node,
     id: RequestId,

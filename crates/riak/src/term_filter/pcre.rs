@@ -1,6 +1,8 @@
 //! Translates PCRE patterns, which Riak uses, for the `regex` crate, which matches in linear time.
 //!
-//! The two silently interpret many patterns differently: `\<`, `\v`, `[a&&b]`, `a*+`, `$`, and every byte above 127. So no text is passed through. The translation writes each byte as a numeric escape, and rejects any syntax that it does not know. It only preserves whether a term matches, not where.
+//! The two silently interpret many patterns differently: `\<`, `\v`, `[a&&b]`, `a*+`, `$`, and every byte
+//! above 127. So no text is passed through. The translation writes each byte as a numeric escape, and rejects
+//! any syntax that it does not know. It only preserves whether a term matches, not where.
 
 use std::fmt::Write as _;
 
@@ -9,7 +11,8 @@ type Parsed<T> = Result<T, &'static str>;
 const DEPTH_MAX: usize = 50;
 /// PCRE's limit.
 const REPEATS_MAX: u32 = 65_535;
-/// `$` also matches before a final line feed. The translation consumes that byte, so nothing may have to match after it.
+/// `$` also matches before a final line feed. The translation consumes that byte, so nothing may have to
+/// match after it.
 const END: &str = r"(?:\n?\z)";
 const AFTER_END: &str = r"`$` and `\Z` are supported only at the end of the pattern; `\z` works anywhere";
 
@@ -127,7 +130,8 @@ impl Parser<'_> {
         if is_valid { Ok(Some((min, max))) } else { Err(invalid) }
     }
 
-    /// Parses what follows a `(`. The result is empty if the group only sets flags, which apply until the enclosing group ends.
+    /// Parses what follows a `(`. The result is empty if the group only sets flags, which apply until the
+    /// enclosing group ends.
     fn group(&mut self, depth: usize) -> Parsed<String> {
         if depth == DEPTH_MAX {
             return Err("groups are nested too deeply");

@@ -130,11 +130,13 @@ impl Exchange {
                 _ => {}
             }
         }
-        // The length differs, because tags, contexts and properties have no fixed length. The bodies are compared anyway.
+        // The length differs, because tags, contexts and properties have no fixed length. The bodies are
+        // compared anyway.
         if self.status == 300 || context(&self.answer).is_some() || self.answer.starts_with(PROPS) {
             headers.remove("content-length");
         }
-        // In error responses, Riak sometimes sends these headers and sometimes omits them, without a clear rule.
+        // In error responses, Riak sometimes sends these headers and sometimes omits them, without a clear
+        // rule.
         if self.status >= 400 {
             headers.remove("vary");
             headers.remove("content-type");
@@ -155,8 +157,8 @@ fn props(body: &str) -> Option<BTreeMap<String, Value>> {
     shown.get("props").cloned()
 }
 
-/// Compares two sets of properties, except for two intended differences (see `docs/use/riak-api.md`): DW defaults to W, and the nodes
-/// have other names.
+/// Compares two sets of properties, except for two intended differences (see `docs/use/riak-api.md`): DW
+/// defaults to W, and the nodes have other names.
 fn compare_props(
     mut theirs: BTreeMap<String, Value>,
     mut ours: BTreeMap<String, Value>,

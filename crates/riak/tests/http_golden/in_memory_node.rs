@@ -212,7 +212,8 @@ impl InMemoryNode {
                 dot: Dot { actor, counter: self.writes },
                 past: context.0,
                 request: RequestId(u128::from(self.writes)),
-                // The time is before every date in the recording, so `If-Modified-Since` has the same result as there.
+                // The time is before every date in the recording, so `If-Modified-Since` has the same result
+                // as there.
                 written_at: WallTime(1_780_000_000_000_000),
                 value,
                 expiry: Expiry::NEVER,

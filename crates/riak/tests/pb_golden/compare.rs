@@ -1,5 +1,5 @@
-//! Compares our responses with recorded ones. It ignores values that always differ: contexts, tags, dates, generated
-//! keys, names of nodes, numbers of partitions, and the order of listings.
+//! Compares our responses with recorded ones. It ignores values that always differ: contexts, tags, dates,
+//! generated keys, names of nodes, numbers of partitions, and the order of listings.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -59,9 +59,9 @@ impl ReplacedValues {
     /// Returns Riak's response and ours in a form that can be compared.
     pub fn comparable(&mut self, code: u8, theirs: &Bytes, ours: &Bytes) -> (String, String) {
         match code {
-            code::ERROR_RESP => {
-                format_each(theirs, ours, |response: &mut RpbErrorResp| response.errmsg = join_lines(&response.errmsg))
-            }
+            code::ERROR_RESP => format_each(theirs, ours, |response: &mut RpbErrorResp| {
+                response.errmsg = join_lines(&response.errmsg)
+            }),
             code::GET_SERVER_INFO_RESP => {
                 format_each(theirs, ours, |response: &mut RpbGetServerInfoResp| clear(&mut response.node))
             }

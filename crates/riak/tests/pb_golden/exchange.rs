@@ -21,8 +21,8 @@ pub enum ResponsePart {
     Closed,
 }
 
-/// Parses a recording. Each exchange consists of `### NAME`, `> CODE HEX` for the request, and one line for each part of the
-/// response: `< CODE HEX`, `< CODE cut`, `< 0 crash` or `< closed`.
+/// Parses a recording. Each exchange consists of `### NAME`, `> CODE HEX` for the request, and one line for
+/// each part of the response: `< CODE HEX`, `< CODE cut`, `< 0 crash` or `< closed`.
 pub fn parse_all(recorded: &str) -> Vec<Exchange> {
     recorded.split("### ").skip(1).map(parse).collect()
 }

@@ -14,7 +14,9 @@ fn answer(node: &mut InMemoryNode, request: &Request) -> Result<Frame, Refusal> 
     let (owner, props) = match request {
         Request::GetBucket(message) => (bucket(message.bucket_type.as_deref(), &message.bucket), None),
         Request::GetBucketType(message) => (Owner::Type(message.bucket_type.to_vec()), None),
-        Request::SetBucket(message) => (bucket(message.bucket_type.as_deref(), &message.bucket), Some(&message.props)),
+        Request::SetBucket(message) => {
+            (bucket(message.bucket_type.as_deref(), &message.bucket), Some(&message.props))
+        }
         Request::SetBucketType(message) => (Owner::Type(message.bucket_type.to_vec()), Some(&message.props)),
         Request::ResetBucket(message) => {
             node.reset(&bucket(message.bucket_type.as_deref(), &message.bucket));

@@ -19,7 +19,8 @@ pub fn run<'a>(
     run_with_keys(scenario, &FurtherKeys::default(), seed, application, observers)
 }
 
-/// Runs `application` against the cluster and faults of `scenario`. Returns the report, and a scenario that lists all the run's visits and faults explicitly.
+/// Runs `application` against the cluster and faults of `scenario`. Returns the report, and a scenario that
+/// lists all the run's visits and faults explicitly.
 pub fn run_with_keys<'a>(
     scenario: &'a Scenario,
     further: &FurtherKeys,

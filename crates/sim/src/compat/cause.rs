@@ -22,7 +22,8 @@ pub fn shows(report: &Report, symptom: Symptom) -> bool {
 }
 
 impl Cause {
-    /// Finds the cause of `symptom`. `run` must repeat the run and pass each part of its recording to the callback.
+    /// Finds the cause of `symptom`. `run` must repeat the run and pass each part of its recording to the
+    /// callback.
     pub fn of_run(report: &Report, symptom: Symptom, run: impl FnOnce(&mut dyn FnMut(Recording))) -> Self {
         Self::of_repeated_run(report, symptom.into_open(), run)
     }

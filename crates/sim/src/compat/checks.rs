@@ -136,11 +136,13 @@ frozen_enum! {
         MessagesDelayed,
         /// Several dots were issued for one request, by several coordinators or by one that had restarted.
         RequestsDoneTwice,
-        /// At the end, a superseded version had reappeared harmlessly, because a causal history was pruned or a request was applied twice.
+        /// At the end, a superseded version had reappeared harmlessly, because a causal history was pruned or
+        /// a request was applied twice.
         FalseSiblingsExplained,
         /// A delete was acknowledged.
         Deletes,
-        /// A get returned neither a write acknowledged before it started, nor a version that had seen that write.
+        /// A get returned neither a write acknowledged before it started, nor a version that had seen that
+        /// write.
         StaleReads,
         /// A client crashed.
         ClientCrashes,
@@ -286,7 +288,8 @@ frozen_enum! {
 }
 
 impl Promise {
-    /// The invariants checked in every run. `Merged` applies only to data types, `NoUndo` to single-value buckets, and `Expires` to scenarios with expiry.
+    /// The invariants checked in every run. `Merged` applies only to data types, `NoUndo` to single-value
+    /// buckets, and `Expires` to scenarios with expiry.
     #[rustfmt::skip]
     pub const ALL: [Self; 20] = [
         Self::DotUnique, Self::ClockMonotone, Self::OncePerRequest, Self::DurableAck, Self::QuorumTruth,

@@ -51,7 +51,8 @@ impl KeptScenario {
 }
 
 impl Corpus {
-    /// Loads the scenarios that an earlier campaign saved in `dir`. The corpus is empty if the directory does not exist. Invalid files are [skipped](Self::skipped).
+    /// Loads the scenarios that an earlier campaign saved in `dir`. The corpus is empty if the directory does
+    /// not exist. Invalid files are [skipped](Self::skipped).
     pub fn load(dir: &Path) -> Result<Self, String> {
         let open = corpus::Corpus::load(dir)?;
         Ok(Self { kept: open.kept().iter().filter_map(KeptScenario::of).collect(), open })
@@ -77,7 +78,8 @@ impl Corpus {
         self.open.write_new(dir)
     }
 
-    /// Reads back the files written by [`Self::write_new`], lazily [checking](crate::ScenarioFile::check_copy) one per iteration.
+    /// Reads back the files written by [`Self::write_new`], lazily
+    /// [checking](crate::ScenarioFile::check_copy) one per iteration.
     pub fn check_new(&self, dir: &Path) -> impl Iterator<Item = (PathBuf, Result<(), String>)> {
         self.open.check_new(dir)
     }
@@ -108,7 +110,8 @@ impl Corpus {
     }
 }
 
-/// Returns `base` with mutated faults, some of which may come from `donor`. If `base` is within the fault budget, so is the result.
+/// Returns `base` with mutated faults, some of which may come from `donor`. If `base` is within the fault
+/// budget, so is the result.
 pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenario {
     Scenario::of(corpus::mutate(&base.to_open(), &donor.to_open(), stream))
 }

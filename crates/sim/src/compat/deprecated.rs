@@ -1,4 +1,5 @@
-//! Deprecated functions that run a [`Scenario`]. They also accept a [`ScenarioFile`] through `Deref`, but then ignore its additional keys.
+//! Deprecated functions that run a [`Scenario`]. They also accept a [`ScenarioFile`] through `Deref`, but
+//! then ignore its additional keys.
 
 use super::cause::{Cause, Effort};
 use super::observers::{Adapter, Observers};
@@ -20,12 +21,18 @@ pub fn run(scenario: &Scenario, seed: u64) -> Report {
     file(scenario).run(seed)
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::run_observed`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "ignores the additional keys of a file; use `ScenarioFile::run_observed`"
+)]
 pub fn run_observed<'a>(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Report {
     scenario.to_open().run_observed(seed, Adapter::new(observers).observers())
 }
 
-#[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `ScenarioFile::run_recorded`")]
+#[deprecated(
+    since = "0.1.2",
+    note = "ignores the additional keys of a file; use `ScenarioFile::run_recorded`"
+)]
 pub fn run_recorded(scenario: &Scenario, seed: u64) -> (Report, Recording) {
     file(scenario).run_recorded(seed)
 }

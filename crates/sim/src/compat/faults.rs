@@ -8,21 +8,27 @@ use crate::internal;
 use crate::scenario::{Probability, QuorumSpec, Span, TypeStep};
 
 frozen_enum! {
-    /// A fault injected at a fixed time. See `docs/lab/faults.md` for each one. Newer faults are available only in scenario files.
+    /// A fault injected at a fixed time. See `docs/lab/faults.md` for each one. Newer faults are available
+    /// only in scenario files.
     ///
-    /// `at` is when the fault starts, and `lasts` is the time until it ends or until a stopped node restarts. `back` is the age of a disk snapshot, `every` is the period of a repeating fault, and `one_in` makes one in that many disk operations fail. Nodes are numbered from 1, and keys from 0.
+    /// `at` is when the fault starts, and `lasts` is the time until it ends or until a stopped node restarts.
+    /// `back` is the age of a disk snapshot, `every` is the period of a repeating fault, and `one_in` makes
+    /// one in that many disk operations fail. Nodes are numbered from 1, and keys from 0.
     #[derive(Clone, Debug, PartialEq, Eq, strum::IntoStaticStr)]
     #[strum(serialize_all = "snake_case")]
     pub enum Fault for internal::Fault {
         /// A power failure: the node loses its memory and everything that it has not synced.
         Crash { at: Span, lasts: Span, node: u32 },
-        /// The process is killed, as by `kill -9`. The node loses its memory, but the disk keeps everything that was written, synced or not. A later power failure can still lose the part that was not synced.
+        /// The process is killed, as by `kill -9`. The node loses its memory, but the disk keeps everything
+        /// that was written, synced or not. A later power failure can still lose the part that was not
+        /// synced.
         Kill { at: Span, lasts: Span, node: u32 },
         /// A clean restart: the node drops its in-flight requests, syncs everything, and stops.
         Restart { at: Span, lasts: Span, node: u32 },
         /// A crash after which the node has a stale copy of its disk.
         RestoreDisk { at: Span, lasts: Span, node: u32, back: Span },
-        /// Like `restore_disk`, but the copy has been started `starts` times, so it may have a higher boot count.
+        /// Like `restore_disk`, but the copy has been started `starts` times, so it may have a higher boot
+        /// count.
         StartCopy { at: Span, lasts: Span, node: u32, back: Span, starts: u32 },
         /// While the node runs, a second process runs under the same name, on a copy of the node's disk.
         CopyBeside { at: Span, lasts: Span, node: u32, back: Span },
@@ -42,9 +48,11 @@ frozen_enum! {
         DropAcks { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32> },
         /// Messages to and from this node take `factor` times as long.
         SlowNode { at: Span, lasts: Span, node: u32, factor: u32 },
-        /// `percent` of the messages are delayed by `by` on average, as on a connection that has to retransmit.
+        /// `percent` of the messages are delayed by `by` on average, as on a connection that has to
+        /// retransmit.
         LateLink { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32>, percent: u32, by: Span },
-        /// The process is paused while its clocks keep running, as after `SIGSTOP`. Messages to it are queued until it resumes.
+        /// The process is paused while its clocks keep running, as after `SIGSTOP`. Messages to it are queued
+        /// until it resumes.
         Pause { at: Span, lasts: Span, node: u32 },
         /// The machine sleeps. Like `pause`, but the monotonic clock stops too. The wall clock keeps running.
         Suspend { at: Span, lasts: Span, node: u32 },
@@ -54,11 +62,14 @@ frozen_enum! {
         Flapping { at: Span, lasts: Span, side: Vec<u32>, every: Span },
         /// An operator restarts the members one at a time, as for an upgrade. Each is down for `lasts`.
         RollingRestart { at: Span, lasts: Span, every: Span },
-        /// The disk acknowledges syncs without performing them. If the power fails before a later sync succeeds, some of that data is lost. The disk is not empty afterwards, so the node has no obvious sign of the loss.
+        /// The disk acknowledges syncs without performing them. If the power fails before a later sync
+        /// succeeds, some of that data is lost. The disk is not empty afterwards, so the node has no obvious
+        /// sign of the loss.
         LyingSync { at: Span, lasts: Span, node: u32 },
         /// A crash that damages data the disk had already synced.
         DamageDisk { at: Span, lasts: Span, node: u32, what: DiskDamage as frozen },
-        /// Some syncs fail. The disk still returns the data, and later syncs succeed, but the data never becomes durable.
+        /// Some syncs fail. The disk still returns the data, and later syncs succeed, but the data never
+        /// becomes durable.
         SyncErrors { at: Span, lasts: Span, node: u32, one_in: u32 },
         /// Some reads fail. The errors are transient, and the records stay intact on disk.
         ReadErrors { at: Span, lasts: Span, node: u32, one_in: u32 },
@@ -74,7 +85,8 @@ frozen_enum! {
         Leave { at: Span, node: u32 },
         /// An operator replaces a member with the spare node `with`. A member that is down is declared dead.
         Replace { at: Span, node: u32, with: u32 },
-        /// An operator sets properties of a bucket, retrying until that succeeds. `allow_mult = false` and `last_write_wins = true` lose acknowledged writes.
+        /// An operator sets properties of a bucket, retrying until that succeeds. `allow_mult = false` and
+        /// `last_write_wins = true` lose acknowledged writes.
         #[strum(serialize = "set_props")]
         SetBucketProps {
             at: Span,
@@ -96,15 +108,18 @@ frozen_enum! {
         },
         /// A member and its disk are destroyed, and an operator declares the member dead.
         Remove { at: Span, node: u32 },
-        /// An operator changes a bucket type, retrying until that succeeds. No workload key has this type, but all nodes must learn about it.
+        /// An operator changes a bucket type, retrying until that succeeds. No workload key has this type,
+        /// but all nodes must learn about it.
         SetType { at: Span, node: u32, name: String, step: TypeStep, node_confirms: Option<u8> },
         /// All nodes lose power at the same moment.
         PowerCut { at: Span, lasts: Span },
-        /// All nodes lose power, and an operator restores each from its backup. The nodes in `empty` have no backup. If `back` is 0, the backups are complete and no write is undone.
+        /// All nodes lose power, and an operator restores each from its backup. The nodes in `empty` have no
+        /// backup. If `back` is 0, the backups are complete and no write is undone.
         RestoreCluster { at: Span, lasts: Span, back: Span, empty: Vec<u32> },
         /// An operator stops `nodes` cleanly, and copies their disks. An empty list means all nodes.
         CopyStopped { at: Span, lasts: Span, nodes: Vec<u32> },
-        /// An operator stops `nodes` cleanly, and restores their last `copy_stopped` copies. An empty list means all nodes.
+        /// An operator stops `nodes` cleanly, and restores their last `copy_stopped` copies. An empty list
+        /// means all nodes.
         RollBack { at: Span, lasts: Span, nodes: Vec<u32> },
         /// Disk operations block until the fault ends, while the process keeps running.
         DiskStall { at: Span, lasts: Span, node: u32, what: Stall as frozen },
@@ -125,11 +140,13 @@ frozen_enum! {
         },
         /// An operator removes all properties of a bucket, so that the defaults apply again.
         ResetProps { at: Span, node: u32, bucket: u32 },
-        /// The faults in `then` wait for the first `event` after `at`, on `node` if given and on any node otherwise. Their own `at` is the delay after the event.
+        /// The faults in `then` wait for the first `event` after `at`, on `node` if given and on any node
+        /// otherwise. Their own `at` is the delay after the event.
         After { at: Span, event: Trigger as frozen, node: Option<u32>, then: Vec<Fault> as frozen },
         /// An operator raises N, as soon as the cluster has enough members.
         RaiseN { at: Span, n: u8 },
-        /// An operator cancels the next ring change that copies data. The nodes it was adding leave again, except that those in `dead` are destroyed.
+        /// An operator cancels the next ring change that copies data. The nodes it was adding leave again,
+        /// except that those in `dead` are destroyed.
         Cancel { at: Span, dead: Vec<u32> },
     }
 }
@@ -194,12 +211,14 @@ impl Fault {
         self.clone().into_open().every()
     }
 
-    /// Returns the start and end of the period in which the fault keeps its node down or paused. Returns `None` for faults that stop several nodes at once or wait for an event.
+    /// Returns the start and end of the period in which the fault keeps its node down or paused. Returns
+    /// `None` for faults that stop several nodes at once or wait for an event.
     pub fn downtime(&self) -> Option<(Span, Span)> {
         self.clone().into_open().downtime()
     }
 
-    /// Renumbers the fault's nodes, dropping those for which `rename` returns `None`. Returns whether the fault still has an effect.
+    /// Renumbers the fault's nodes, dropping those for which `rename` returns `None`. Returns whether the
+    /// fault still has an effect.
     pub fn retain_nodes(&mut self, rename: impl Fn(u32) -> Option<u32>) -> bool {
         let mut open = self.clone().into_open();
         let has_effect = open.retain_nodes(rename);
@@ -207,7 +226,8 @@ impl Fault {
         has_effect
     }
 
-    /// Returns the nodes that the fault lists, possibly with duplicates. Empty for a fault that hits all nodes.
+    /// Returns the nodes that the fault lists, possibly with duplicates. Empty for a fault that hits all
+    /// nodes.
     pub fn nodes(&self) -> Vec<u32> {
         self.clone().into_open().nodes()
     }
@@ -240,7 +260,8 @@ frozen_enum! {
         Fetched,
         /// The node handed off a record, or delivered a hint.
         HandedOver,
-        /// The cluster recovered from all data loss: all nodes are running, and each key has been equal on all its homes.
+        /// The cluster recovered from all data loss: all nodes are running, and each key has been equal on
+        /// all its homes.
         Healed,
     }
 }
@@ -267,15 +288,18 @@ frozen_enum! {
     pub enum DiskDamage for internal::DiskDamage {
         /// A journal page: one bit is flipped, or the page is zeroed.
         Page,
-        /// A whole journal file, plus the log of removals, so that the store cannot tell which keys were deleted.
+        /// A whole journal file, plus the log of removals, so that the store cannot tell which keys were
+        /// deleted.
         Segment,
         /// The boot count restarts at 0, and the store knows that it has lost data.
         BootFile,
         /// Both cluster state files.
         ClusterFile,
-        /// A journal page, damaged right after a power cut, before a restart has repaired the end of the journal.
+        /// A journal page, damaged right after a power cut, before a restart has repaired the end of the
+        /// journal.
         PageBeforeRecovery,
-        /// A block of a table. A range of keys disappears or reverts to older versions. Different nodes' ranges do not overlap.
+        /// A block of a table. A range of keys disappears or reverts to older versions. Different nodes'
+        /// ranges do not overlap.
         Block,
         /// The table with the latest changes to all keys, so that they revert to older versions.
         Table,
@@ -284,7 +308,8 @@ frozen_enum! {
 
 macro_rules! frozen_nemesis {
     ($($kind:ident $weight:ident,)*) => {
-        /// Faults at random times, within the budget that the cluster must survive. Each kind of fault has a weight of the same name.
+        /// Faults at random times, within the budget that the cluster must survive. Each kind of fault has a
+        /// weight of the same name.
         #[derive(Clone, Copy, Debug, Default, PartialEq)]
         pub struct NemesisSpec {
             /// The average time between two faults.

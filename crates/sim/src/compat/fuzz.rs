@@ -55,9 +55,11 @@ impl Campaign {
     }
 }
 
-/// Calls `run` for each of `seeds`, on `threads` threads. If `run` returns `None`, the campaign stops and that seed is not counted.
+/// Calls `run` for each of `seeds`, on `threads` threads. If `run` returns `None`, the campaign stops and
+/// that seed is not counted.
 ///
-/// `progress` receives the report of each run, and returns whether to continue. The results do not depend on the number of threads.
+/// `progress` receives the report of each run, and returns whether to continue. The results do not depend on
+/// the number of threads.
 ///
 /// ```no_run
 /// use cartwheel_sim::fuzz::{FailurePolicy, fuzz_by};
@@ -78,7 +80,9 @@ pub fn fuzz_by(
 
 /// Like [`fuzz_by`], but coverage-guided. Also returns the complete scenarios of the failed mutants.
 ///
-/// Seeds run in batches, called generations. For each seed, `corpus` provides either a new scenario from `fresh` or a mutant of an earlier one. After each generation, it keeps the scenarios that reached something new.
+/// Seeds run in batches, called generations. For each seed, `corpus` provides either a new scenario from
+/// `fresh` or a mutant of an earlier one. After each generation, it keeps the scenarios that reached
+/// something new.
 pub fn fuzz_files_with_corpus(
     seeds: impl Iterator<Item = u64>,
     threads: usize,

@@ -19,7 +19,8 @@ use crate::trace::Recording;
 use crate::{Report, internal};
 
 impl ScenarioFile {
-    /// Reads and validates a file, like [`Self::parse`]. If the file cannot be read, the error has no line or key.
+    /// Reads and validates a file, like [`Self::parse`]. If the file cannot be read, the error has no line or
+    /// key.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
         internal::Scenario::load(path).map(Self::of)
     }
@@ -44,17 +45,20 @@ impl ScenarioFile {
         self.to_open().to_file_with_defaults()
     }
 
-    /// Like [`Self::to_file`], but records the seed and origin of `report`, which must come from this scenario.
+    /// Like [`Self::to_file`], but records the seed and origin of `report`, which must come from this
+    /// scenario.
     pub fn to_file_of(&self, report: &Report) -> String {
         self.to_open().to_file_of(report)
     }
 
-    /// Checks that `text`, saved from the run of this scenario that produced `report`, reproduces that run. The error says what differs.
+    /// Checks that `text`, saved from the run of this scenario that produced `report`, reproduces that run.
+    /// The error says what differs.
     pub fn check_copy(&self, text: &str, report: &Report) -> Result<(), String> {
         self.to_open().check_copy(text, report)
     }
 
-    /// Returns this scenario with `base` replaced. Additional keys are kept, unless they refer to nodes or times that `base` does not have.
+    /// Returns this scenario with `base` replaced. Additional keys are kept, unless they refer to nodes or
+    /// times that `base` does not have.
     pub fn with_base(&self, base: Scenario) -> Self {
         let mut variant = Self { base, ..self.clone() };
         let nodes = variant.cluster.nodes + variant.cluster.spares;
@@ -85,7 +89,8 @@ impl ScenarioFile {
         self.to_open().has_leader()
     }
 
-    /// Supplies the contents of `workload.file`. The error says which key of the scenario conflicts with them.
+    /// Supplies the contents of `workload.file`. The error says which key of the scenario conflicts with
+    /// them.
     pub fn set_requests(&mut self, requests: RequestFile) -> Result<(), String> {
         let mut open = self.to_open();
         let result = open.set_requests(requests);
@@ -93,12 +98,14 @@ impl ScenarioFile {
         result
     }
 
-    /// Runs the simulation. For a given build, the same scenario and seed produce the same report on every machine.
+    /// Runs the simulation. For a given build, the same scenario and seed produce the same report on every
+    /// machine.
     pub fn run(&self, seed: u64) -> Report {
         self.to_open().run(seed)
     }
 
-    /// Like [`Self::run`], but calls the observers. A run [with a leader](Self::has_leader) produces no recording and no node steps.
+    /// Like [`Self::run`], but calls the observers. A run [with a leader](Self::has_leader) produces no
+    /// recording and no node steps.
     ///
     /// # Panics
     ///
@@ -112,13 +119,15 @@ impl ScenarioFile {
         self.to_open().run_recorded(seed)
     }
 
-    /// Runs the scenario, and also returns an explicit version of it that lists every visit and fault with its time. In that version, only the network, disks and nodes still use random numbers.
+    /// Runs the scenario, and also returns an explicit version of it that lists every visit and fault with
+    /// its time. In that version, only the network, disks and nodes still use random numbers.
     pub fn run_and_spell_out(&self, seed: u64) -> (Report, Self) {
         let (report, explicit) = self.to_open().run_and_spell_out(seed);
         (report, Self::of(explicit))
     }
 
-    /// Runs the scenario up to the time in `question`. Returns the state of the requested key and node, and the recording so far.
+    /// Runs the scenario up to the time in `question`. Returns the state of the requested key and node, and
+    /// the recording so far.
     pub fn replay(&self, seed: u64, question: &Question) -> Result<(Situation, Recording), ReplayError> {
         self.to_open().replay(seed, question)
     }
@@ -174,7 +183,8 @@ impl Scenario {
         self.to_open().to_file()
     }
 
-    /// Returns the listed faults, with each `after` fault replaced by the faults in its `then`. For those, `at` is a delay.
+    /// Returns the listed faults, with each `after` fault replaced by the faults in its `then`. For those,
+    /// `at` is a delay.
     pub fn all_faults(&self) -> impl Iterator<Item = &Fault> {
         self.fault.iter().flat_map(|fault| match fault {
             Fault::After { then, .. } => then,

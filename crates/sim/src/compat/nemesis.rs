@@ -29,13 +29,15 @@ impl Nemesis {
         self.0.pause()
     }
 
-    /// Generates a fault that starts now, or `None` if the budget does not allow it. `up` lists the running nodes, numbered from 1. `down` is the number of nodes that are down but will restart.
+    /// Generates a fault that starts now, or `None` if the budget does not allow it. `up` lists the running
+    /// nodes, numbered from 1. `down` is the number of nodes that are down but will restart.
     pub fn strike(&mut self, up: &[u32], down: usize) -> Option<Fault> {
         self.0.strike(up, down).and_then(Fault::from_open)
     }
 }
 
-/// The faults that a cluster must survive, given its N, R and W. Within this budget, every failing run is a bug.
+/// The faults that a cluster must survive, given its N, R and W. Within this budget, every failing run is a
+/// bug.
 #[derive(Clone, Debug)]
 pub struct Budget(nemesis::Budget);
 

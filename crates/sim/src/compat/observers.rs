@@ -10,7 +10,8 @@ use super::scenario::Scenario;
 use crate::trace::Recording;
 use crate::{OperationRow, internal};
 
-/// Callbacks and flags for observing a run. Observing never changes the course of a run. Start from `default()`, and set the fields you need.
+/// Callbacks and flags for observing a run. Observing never changes the course of a run. Start from
+/// `default()`, and set the fields you need.
 ///
 /// ```
 /// # let scenario = cartwheel_sim::ScenarioFile::parse("calm.toml", r#"
@@ -40,13 +41,16 @@ pub struct Observers<'a> {
     pub on_operation: Option<&'a mut dyn FnMut(&OperationRow<'_>)>,
     /// Called with consecutive parts of the recording, for a [`TraceWriter`](crate::trace::TraceWriter).
     pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
-    /// Whether to deliver the recording in one part at the end, as the HTML report requires. Memory use then grows with the run.
+    /// Whether to deliver the recording in one part at the end, as the HTML report requires. Memory use then
+    /// grows with the run.
     pub wants_whole_recording: bool,
-    /// Called for every start and every input of every node, with the outputs. This is enough to replay a node.
+    /// Called for every start and every input of every node, with the outputs. This is enough to replay a
+    /// node.
     pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
     /// Like `on_node_step`, but only for the steps that [`Config`] and [`Input`] can express.
     pub on_node_event: Option<&'a mut dyn FnMut(NodeEvent<'_>)>,
-    /// Called at the end with the [explicit scenario](crate::ScenarioFile::run_and_spell_out). Memory use then grows with the run.
+    /// Called at the end with the [explicit scenario](crate::ScenarioFile::run_and_spell_out). Memory use
+    /// then grows with the run.
     pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
 }
 
@@ -112,7 +116,8 @@ pub enum NodeEvent<'a> {
 type OnStep<'a> = Box<dyn FnMut(internal::NodeStep<'_>) + 'a>;
 type OnScenario<'a> = Box<dyn FnMut(internal::Scenario) + 'a>;
 
-/// Owns the closures that adapt the caller's [`Observers`] to the internal types, so that a run can borrow them.
+/// Owns the closures that adapt the caller's [`Observers`] to the internal types, so that a run can borrow
+/// them.
 pub(super) struct Adapter<'a> {
     observers: Observers<'a>,
     on_step: Option<OnStep<'a>>,

@@ -47,7 +47,8 @@ pub(super) struct Newer {
     happened: BTreeMap<internal::Counter, u64>,
 }
 
-/// The keys and sections of a scenario file that every release supports. [`ScenarioFile`] adds the newer ones.
+/// The keys and sections of a scenario file that every release supports. [`ScenarioFile`] adds the newer
+/// ones.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
     /// The scenario's name. By convention, the file name without `.toml`.
@@ -62,7 +63,8 @@ pub struct Scenario {
     pub settle: Span,
     /// How long the converged cluster must stay idle while all keys are read again.
     pub rest: Span,
-    /// How often the writes that no node holds any more are checked and then forgotten. With 0, all writes are kept until the end of the run.
+    /// How often the writes that no node holds any more are checked and then forgotten. With 0, all writes
+    /// are kept until the end of the run.
     pub judge_every: Span,
     /// The `[cluster]` section. Only `nodes` is required.
     pub cluster: ClusterSpec,
@@ -100,13 +102,15 @@ pub struct Scenario {
 
 serde_as_open!(Scenario);
 
-/// The `[expect]` section. By default, no acknowledged write may be lost, and the replicas of each key must be equal at the end.
+/// The `[expect]` section. By default, no acknowledged write may be lost, and the replicas of each key must
+/// be equal at the end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ExpectSpec {
     /// The minimum number of acknowledged writes that must be lost, for scenarios that demonstrate data loss.
     pub lost_writes_min: u64,
-    /// The maximum number of acknowledged writes that may be lost. Defaults to 0, or unlimited if `lost_writes_min` is set.
+    /// The maximum number of acknowledged writes that may be lost. Defaults to 0, or unlimited if
+    /// `lost_writes_min` is set.
     pub lost_writes_max: Option<u64>,
     /// The maximum number of keys whose replicas differ at the end of the run.
     pub diverged_keys_max: u64,

@@ -56,7 +56,8 @@ impl ScenarioFile {
         Some(ShrinkResult { scenario, report, symptom, runs })
     }
 
-    /// Shrinks a scenario that fails with `seed`, until nothing more can be removed or `may_continue` returns `false`. Returns the smallest scenario found, or `None` if the run has a leader or no [`Failure`].
+    /// Shrinks a scenario that fails with `seed`, until nothing more can be removed or `may_continue` returns
+    /// `false`. Returns the smallest scenario found, or `None` if the run has a leader or no [`Failure`].
     pub fn shrink_failure(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrunkRun> {
         let open::ShrunkRun { scenario, report, failure, runs } =
             self.to_open().shrink_failure(seed, may_continue)?;
@@ -72,14 +73,16 @@ impl ScenarioFile {
 }
 
 frozen_enum! {
-    /// The ways in which a run can violate an invariant, most serious first. [`Failure`] also covers newer invariants.
+    /// The ways in which a run can violate an invariant, most serious first. [`Failure`] also covers newer
+    /// invariants.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Symptom for open::Symptom {
         /// An acknowledged write was lost.
         LostWrite,
         /// An oracle found a violation of this invariant.
         Broken(promise: Promise as frozen),
-        /// A checker found a violation of this guarantee. `Writable` covers all availability checkers; use [`Symptom::judge`] to tell them apart.
+        /// A checker found a violation of this guarantee. `Writable` covers all availability checkers; use
+        /// [`Symptom::judge`] to tell them apart.
         Guarantee(guarantee: Guarantee),
         /// More keys have diverged replicas at the end of the run than the scenario allows.
         Diverged,
@@ -96,7 +99,8 @@ impl Symptom {
         open::Symptom::all().into_iter().filter(|symptom| symptom.is_in(report)).find_map(Self::from_open)
     }
 
-    /// Returns whether `report` has this symptom. Lost writes and diverged keys count only above the scenario's limits.
+    /// Returns whether `report` has this symptom. Lost writes and diverged keys count only above the
+    /// scenario's limits.
     pub fn is_in(self, report: &Report) -> bool {
         self.into_open().is_in(report)
     }

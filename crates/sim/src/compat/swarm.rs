@@ -1,4 +1,5 @@
-//! Swarm testing: each seed generates its own cluster, network, workload and faults, so that rare combinations are tested too.
+//! Swarm testing: each seed generates its own cluster, network, workload and faults, so that rare
+//! combinations are tested too.
 
 use super::scenario::{Scenario, ScenarioFile};
 use crate::internal::swarm;
@@ -13,7 +14,8 @@ pub fn data_types_file(seed: u64) -> ScenarioFile {
     ScenarioFile::of(swarm::data_types(seed))
 }
 
-/// Returns the scenario for `seed` with a workload of [large](cartwheel_core::datatype::DataType::is_large) sets or maps.
+/// Returns the scenario for `seed` with a workload of [large](cartwheel_core::datatype::DataType::is_large)
+/// sets or maps.
 pub fn large_data_types_file(seed: u64) -> ScenarioFile {
     ScenarioFile::of(swarm::large_data_types(seed))
 }

@@ -56,7 +56,8 @@ impl PageHead {
     }
 }
 
-/// Writes the HTML report of a run. For a failing run, it opens at the chain of events that led to the failure.
+/// Writes the HTML report of a run. For a failing run, it opens at the chain of events that led to the
+/// failure.
 pub fn write(
     scenario: &Scenario,
     report: &Report,
@@ -78,7 +79,8 @@ pub fn write_with_cause(
 }
 
 impl Clients {
-    /// Creates the clients of `file` in their zones. They send no conditional requests, and [list](Self::visits) only the visits in flight, so that their memory use stays bounded.
+    /// Creates the clients of `file` in their zones. They send no conditional requests, and
+    /// [list](Self::visits) only the visits in flight, so that their memory use stays bounded.
     pub fn of_file(file: &ScenarioFile, streams: Streams) -> Self {
         Self::for_scenario(&file.to_open(), streams)
     }

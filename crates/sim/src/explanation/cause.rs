@@ -1,8 +1,12 @@
 //! An explanation of why a run failed, in at most six sentences.
 //!
-//! The *chain* starts from the violation that is most visible to a client and walks back through the recording: from a missing write to the event that removed each of its copies, from a missing reply to the fault that blocked it. A rule states only what the recording shows, and knows nothing about planted bugs. If it does not find the event it is looking for, the chain ends there.
+//! The *chain* starts from the violation that is most visible to a client and walks back through the
+//! recording: from a missing write to the event that removed each of its copies, from a missing reply to the
+//! fault that blocked it. A rule states only what the recording shows, and knows nothing about planted bugs.
+//! If it does not find the event it is looking for, the chain ends there.
 //!
-//! The last sentence comes from additional runs: [`Suspects`] removes faults and counts the seeds that still fail.
+//! The last sentence comes from additional runs: [`Suspects`] removes faults and counts the seeds that still
+//! fail.
 
 mod clocks;
 mod copies;
@@ -60,7 +64,8 @@ pub struct Cause {
     /// Whether the scenario has `disk.slow`, which the additional runs never remove.
     #[serde(skip)]
     has_slow_disks: bool,
-    /// Whether the scenario has `network.connections`, in which case individual messages are never lost at random.
+    /// Whether the scenario has `network.connections`, in which case individual messages are never lost at
+    /// random.
     #[serde(skip)]
     has_connections: bool,
     #[serde(skip)]
@@ -125,7 +130,8 @@ fn rule(violation: &Violation) -> Rule {
     }
 }
 
-/// A chain starts from the first of these that a run shows. They are ordered from what clients see to what only oracles see.
+/// A chain starts from the first of these that a run shows. They are ordered from what clients see to what
+/// only oracles see.
 const CHAIN_STARTS: [Symptom; 14] = [
     Symptom::LostWrite,
     Symptom::Broken(Promise::NoResurrect),
@@ -143,7 +149,8 @@ const CHAIN_STARTS: [Symptom; 14] = [
     Symptom::Diverged,
 ];
 
-/// Returns the symptom that a run's cause explains. Write losses that the scenario expects have the lowest priority.
+/// Returns the symptom that a run's cause explains. Write losses that the scenario expects have the lowest
+/// priority.
 pub fn symptom(report: &Report) -> Option<Symptom> {
     unexpected_symptom(report).or((report.lost_writes > 0).then_some(Symptom::LostWrite))
 }
@@ -171,7 +178,8 @@ pub fn shows(report: &Report, symptom: Symptom) -> bool {
 }
 
 impl Scenario {
-    /// Returns a scenario for the same run with the random faults listed explicitly, so that each can be removed.
+    /// Returns a scenario for the same run with the random faults listed explicitly, so that each can be
+    /// removed.
     pub fn with_listed_faults(&self, seed: u64) -> Self {
         let fault = match self.nemesis {
             Some(_) => self.run_and_spell_out(seed).1.fault,
@@ -180,7 +188,8 @@ impl Scenario {
         Self { seed: Some(seed), fault, nemesis: None, ..self.clone() }.into_variant()
     }
 
-    /// Explains the run that produced `report`. Returns `None` if it did not fail, or if it uses the leader-based design.
+    /// Explains the run that produced `report`. Returns `None` if it did not fail, or if it uses the
+    /// leader-based design.
     pub fn explain(&self, report: &Report, effort: &Effort<'_>) -> Option<Cause> {
         // Leader-based runs produce no recording.
         let failure = failure(report).filter(|_| !self.has_leader())?;
@@ -199,7 +208,8 @@ impl Scenario {
             if events <= REPEATED_EVENTS_MAX {
                 cause = scenario.without_bystanders(&mut trail, cause, effort);
             }
-            // With too little time to converge, a variant could fail for that reason alone, unlike the original run.
+            // With too little time to converge, a variant could fail for that reason alone, unlike the
+            // original run.
             if report.oracles.get(CONVERGE).is_some_and(|ruling| ruling.violations() == 0) {
                 scenario.settle = scenario.settle.max(SETTLE_MIN);
             }
@@ -209,7 +219,8 @@ impl Scenario {
         Some(cause)
     }
 
-    /// Repeats the run that produced `report` and returns its chain, without trying other seeds or removing faults.
+    /// Repeats the run that produced `report` and returns its chain, without trying other seeds or removing
+    /// faults.
     pub(crate) fn chain(&self, report: &Report) -> Option<Cause> {
         Some(Cause::of_trail(&self.trail(report)?))
     }
@@ -224,7 +235,8 @@ impl Scenario {
         }))
     }
 
-    /// Drops from `cause` the faults without which the run has exactly the same chain. They coincided with the failure but did not affect it.
+    /// Drops from `cause` the faults without which the run has exactly the same chain. They coincided with
+    /// the failure but did not affect it.
     fn without_bystanders(&self, trail: &mut Trail, mut cause: Cause, effort: &Effort<'_>) -> Cause {
         let mut scenario = self.clone();
         let mut tried = Vec::new();
@@ -251,7 +263,8 @@ impl Scenario {
 }
 
 impl Cause {
-    /// Builds the chain from `run`, which must repeat the run and pass on each part of its recording. Memory use does not grow with the events of other keys.
+    /// Builds the chain from `run`, which must repeat the run and pass on each part of its recording. Memory
+    /// use does not grow with the events of other keys.
     #[doc(hidden)]
     pub fn of_repeated_run(
         report: &Report,
@@ -277,7 +290,8 @@ impl Cause {
         if cause.sentences.is_empty() {
             cause.add(trail.nearest(violation), &trail.summary);
         }
-        // If a checker finds a violation only at the end of the run, the cluster may just have needed more time.
+        // If a checker finds a violation only at the end of the run, the cluster may just have needed more
+        // time.
         let is_at_end = violation.at_ns.is_none_or(|at_ns| at_ns >= trail.report.simulated_ns);
         if !(is_whole || is_at_end && settling::out_of_time(trail, &mut cause).is_some()) {
             cause.sentences.truncate(CHAIN_MAX - 1);
@@ -292,7 +306,8 @@ impl Cause {
         self.add(None, text);
     }
 
-    /// Returns whether both chains are the same. The first sentence can count failures elsewhere in the run, so it is ignored unless it is the only one.
+    /// Returns whether both chains are the same. The first sentence can count failures elsewhere in the run,
+    /// so it is ignored unless it is the only one.
     fn has_same_chain(&self, other: &Self) -> bool {
         let skipped = usize::from(self.sentences.len() > 1);
         let [own, others] =

@@ -3,7 +3,8 @@
 use cartwheel_check::WriteId;
 use cartwheel_core::id::RequestId;
 
-/// One client request, including all of its attempts. Times are in microseconds of simulated time. See also `docs/lab/operations.md`.
+/// One client request, including all of its attempts. Times are in microseconds of simulated time. See also
+/// `docs/lab/operations.md`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OperationRow<'a> {
@@ -17,9 +18,11 @@ pub struct OperationRow<'a> {
     pub key: &'a str,
     /// `get`, `put`, `delete`, or `update` for a data type operation.
     pub kind: &'static str,
-    /// The request ID, shared by all attempts unless the write reuses the ID of another write. 0 for a missed visit.
+    /// The request ID, shared by all attempts unless the write reuses the ID of another write. 0 for a missed
+    /// visit.
     pub request: RequestId,
-    /// When the request started. The first request of a visit (one action of a simulated client) starts when the visit is due, even if its client is busy.
+    /// When the request started. The first request of a visit (one action of a simulated client) starts when
+    /// the visit is due, even if its client is busy.
     pub start_us: u64,
     /// When the first attempt was sent. Later than `start_us` if the visit had to wait for its client.
     pub sent_us: u64,
@@ -51,9 +54,11 @@ pub struct Staleness {
     pub versions: u64,
     /// The time from the acknowledgement of the oldest missed write until the get was sent, in microseconds.
     pub time_us: u64,
-    /// The number of missed writes that came from the get's own client. Any such write violates read-your-writes.
+    /// The number of missed writes that came from the get's own client. Any such write violates
+    /// read-your-writes.
     pub own_writes: u64,
-    /// The number of writes, acknowledged or not, that the get missed although its client had read them before. Any such write violates monotonic reads.
+    /// The number of writes, acknowledged or not, that the get missed although its client had read them
+    /// before. Any such write violates monotonic reads.
     pub own_reads: u64,
     pub(crate) oldest: Option<WriteId>,
 }

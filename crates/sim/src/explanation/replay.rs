@@ -1,4 +1,5 @@
-//! The state of a run at a given time: records, hints, each node's view of the cluster, and messages in flight.
+//! The state of a run at a given time: records, hints, each node's view of the cluster, and messages in
+//! flight.
 
 mod text;
 
@@ -17,7 +18,8 @@ use crate::scenario::Span;
 pub struct Question {
     /// The simulated time to stop at, or `None` for the end of the run.
     pub until: Option<Span>,
-    /// The key to show, such as `carts/cart-1`. The short form `cart-1` is enough if only one bucket has such a key.
+    /// The key to show, such as `carts/cart-1`. The short form `cart-1` is enough if only one bucket has such
+    /// a key.
     pub key: Option<String>,
     /// The node to show, such as `n3`, or `None` for all nodes.
     pub node: Option<String>,
@@ -105,7 +107,8 @@ pub struct KeyPlace {
 pub struct KeyCopies {
     /// The bucket and key.
     pub key: String,
-    /// Each node that has versions of the key, whether or not it is a home, with the writes that created them.
+    /// Each node that has versions of the key, whether or not it is a home, with the writes that created
+    /// them.
     pub copies: Vec<(String, String)>,
     /// Whether all homes have the same versions.
     pub agrees: bool,
@@ -116,7 +119,8 @@ pub struct KeyCopies {
 pub struct NodeState {
     /// The node's name, such as `n1`.
     pub node: String,
-    /// Whether the node exists. `false` for a spare before its first start, and for a node that was declared dead.
+    /// Whether the node exists. `false` for a spare before its first start, and for a node that was declared
+    /// dead.
     pub exists: bool,
     /// Whether the node's process is running.
     pub is_up: bool,
@@ -141,7 +145,8 @@ pub struct RecordState {
     pub siblings: Vec<VersionState>,
     /// Whether these versions are durable, so that a crash at this moment would not change them.
     pub is_durable: bool,
-    /// The last dot that this store issued for the key. The store may continue that actor's counter only while it still has this dot.
+    /// The last dot that this store issued for the key. The store may continue that actor's counter only
+    /// while it still has this dot.
     pub counts_on: Option<String>,
     /// The homes for which the record has a hint.
     pub owed_to: Vec<String>,
@@ -227,7 +232,8 @@ pub struct MemberView {
     pub node: String,
     /// The membership status: `joining`, `member`, `leaving`, `left` or `removed`.
     pub status: String,
-    /// `alive`, `suspect` (this node gets no answers from it) or `down` (the members agree that it does not answer).
+    /// `alive`, `suspect` (this node gets no answers from it) or `down` (the members agree that it does not
+    /// answer).
     pub liveness: String,
 }
 

@@ -74,7 +74,8 @@ impl Expectation {
         self.what.split_once(": ").map_or(&self.what, |(name, _)| name)
     }
 
-    /// Returns whether this only requires a checker or an oracle to find nothing, and so duplicates that check's verdict.
+    /// Returns whether this only requires a checker or an oracle to find nothing, and so duplicates that
+    /// check's verdict.
     fn restates_a_check(&self) -> bool {
         self.what.ends_with(", at most 0") && self.name() != STALE_READS
     }
@@ -100,7 +101,9 @@ impl Expectation {
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// The verdicts of the checkers, which test guarantees against the clients' history, and the exemptions that checkers and oracles applied. In JSON, these are the fields `guarantees`, `service` and `exemptions`.
+    /// The verdicts of the checkers, which test guarantees against the clients' history, and the exemptions
+    /// that checkers and oracles applied. In JSON, these are the fields `guarantees`, `service` and
+    /// `exemptions`.
     #[serde(flatten)]
     pub judgement: Judgement,
     /// The verdict of each oracle, by name. An oracle checks an invariant and can see inside the nodes.
@@ -134,7 +137,8 @@ pub struct Report {
     pub gets: Requests,
     /// Counts and latencies of the clients' puts, including deletes and data type updates.
     pub puts: Requests,
-    /// The fraction of requests that succeeded, between 0 and 1. NaN (`null` in JSON) if there were no requests.
+    /// The fraction of requests that succeeded, between 0 and 1. NaN (`null` in JSON) if there were no
+    /// requests.
     #[serde(deserialize_with = "number_or_null")]
     pub availability: f64,
     /// Additional measurements. In JSON, their fields are flattened into the report.
@@ -156,9 +160,11 @@ pub struct Report {
     pub lost: Vec<String>,
     /// The keys whose replicas differ at the end of the run, up to [`Report::EXAMPLES_MAX`].
     pub diverged: Vec<DivergedKey>,
-    /// The total number of keys whose replicas differ, including those omitted from `diverged`. They are not a violation if the scenario disables repair.
+    /// The total number of keys whose replicas differ, including those omitted from `diverged`. They are not
+    /// a violation if the scenario disables repair.
     pub diverged_keys: u64,
-    /// The violations of each invariant. A count of 0 does not mean that the invariant was checked; see `oracles` for that.
+    /// The violations of each invariant. A count of 0 does not mean that the invariant was checked; see
+    /// `oracles` for that.
     pub promises: BTreeMap<Promise, Violations>,
     /// Measurements over time, in intervals of 250 ms of simulated time.
     pub timeline: Vec<TimelineEntry>,
@@ -228,7 +234,8 @@ impl Report {
         self.oracles.get(oracle).is_some_and(|ruling| ruling.cases() > 0)
     }
 
-    /// Describes the main problem, if any, in one sentence. Losses that the scenario expects have the lowest priority.
+    /// Describes the main problem, if any, in one sentence. Losses that the scenario expects have the lowest
+    /// priority.
     #[deprecated(note = "use `shrink::Symptom::cause`, which gives a clearer description")]
     pub fn explanation(&self) -> Option<String> {
         let lost = || self.lost.first().cloned();
@@ -257,13 +264,15 @@ impl Report {
         lost.chain(guarantees).chain(diverged).chain(broken).chain(unfinished).collect()
     }
 
-    /// Returns the fraction of requests that succeeded without a retry, between 0 and 1, or NaN if there were no requests.
+    /// Returns the fraction of requests that succeeded without a retry, between 0 and 1, or NaN if there were
+    /// no requests.
     pub fn first_attempt_availability(&self) -> f64 {
         let Measurements { gets_first_attempt, puts_first_attempt, .. } = self.measurements;
         (gets_first_attempt + puts_first_attempt) as f64 / self.operations() as f64
     }
 
-    /// Returns the number of requests that were due. A visit that never started because its client was busy counts as one request.
+    /// Returns the number of requests that were due. A visit that never started because its client was busy
+    /// counts as one request.
     pub fn operations(&self) -> u64 {
         self.gets.attempted + self.puts.attempted + self.count_of(internal::Counter::MissedVisits)
     }
@@ -273,7 +282,8 @@ impl Report {
         self.expectations.iter().any(|expected| !expected.holds && expected.what.starts_with(name))
     }
 
-    /// Returns the diverged keys that count as violations. Replicas may differ if the scenario disables repair.
+    /// Returns the diverged keys that count as violations. Replicas may differ if the scenario disables
+    /// repair.
     fn wrongly_diverged(&self) -> &[DivergedKey] {
         if self.oracles.get(CONVERGE).is_some_and(|ruling| ruling.cases() == 0) {
             &[]
@@ -358,7 +368,8 @@ fn at_least(what: &str, found: u64, min: u64) -> Expectation {
     Expectation { what: format!("{what}: {found}, at least {min}"), holds: found >= min }
 }
 
-/// Formats a fraction between 0 and 1 as a percentage with three decimals, without ever rounding up to 100 %. NaN means that there were no requests.
+/// Formats a fraction between 0 and 1 as a percentage with three decimals, without ever rounding up to 100 %.
+/// NaN means that there were no requests.
 pub fn percent(part: f64) -> String {
     if part.is_nan() {
         return "unknown without requests".into();

@@ -9,7 +9,8 @@ pub struct TimelineEntry {
     pub from_ms: u64,
     /// The number of client requests that succeeded in the interval.
     pub requests: u64,
-    /// The 99th percentile of their latencies in microseconds, including retries, or `None` if no request succeeded.
+    /// The 99th percentile of their latencies in microseconds, including retries, or `None` if no request
+    /// succeeded.
     pub p99_us: Option<u64>,
     /// The number of records that background work moved: delivered hints and keys repaired by anti-entropy.
     pub background_records: u64,

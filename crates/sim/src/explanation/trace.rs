@@ -1,4 +1,5 @@
-//! Traces of runs. Every run has a digest, which is a hash of all inputs to all nodes. A full recording is made only on request.
+//! Traces of runs. Every run has a digest, which is a hash of all inputs to all nodes. A full recording is
+//! made only on request.
 
 mod chrome;
 mod datatype;
@@ -43,7 +44,8 @@ const HASHED_BYTES_MIN: usize = 4_096;
 
 /// A hash of the time, node and contents of every input, in order.
 ///
-/// The inputs' `Hash` implementations write to a buffer of little-endian words, so the digest does not depend on the platform or on any hasher's key.
+/// The inputs' `Hash` implementations write to a buffer of little-endian words, so the digest does not depend
+/// on the platform or on any hasher's key.
 #[derive(Debug, Default)]
 pub struct TraceDigest {
     /// The digest of the earlier inputs, followed by the bytes of the inputs not yet hashed.

@@ -1,8 +1,13 @@
 //! Checkpoints let a long run check old writes early and forget them, so that its memory use stays bounded.
 //!
-//! A checkpoint records, for each key, the oldest write held by any disk, journal or backup. Older writes can then exist only in messages or in requests that nodes are still processing. Once all of those have finished without reaching a disk, the fate of those writes is decided. The checkers run on the history with and without them, using the versions on disk as the final reads. The difference between the two verdicts belongs to the old writes, and is added to the final verdict.
+//! A checkpoint records, for each key, the oldest write held by any disk, journal or backup. Older writes can
+//! then exist only in messages or in requests that nodes are still processing. Once all of those have
+//! finished without reaching a disk, the fate of those writes is decided. The checkers run on the history
+//! with and without them, using the versions on disk as the final reads. The difference between the two
+//! verdicts belongs to the old writes, and is added to the final verdict.
 //!
-//! A forgotten write that turns up on a disk violates `NoResurrect`. Checkpoints use no random numbers and schedule no events.
+//! A forgotten write that turns up on a disk violates `NoResurrect`. Checkpoints use no random numbers and
+//! schedule no events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
@@ -46,7 +51,8 @@ pub(crate) struct Checkpoints {
 #[derive(Debug)]
 struct Checkpoint {
     at_ns: u64,
-    /// When the messages and pauses in progress at `at_ns` will have ended, unless a later fault or a queue delays them.
+    /// When the messages and pauses in progress at `at_ns` will have ended, unless a later fault or a queue
+    /// delays them.
     quiet_ns: u64,
     requests_begun: Vec<u64>,
     /// For each key, the position of the oldest write whose fate is undecided.
@@ -62,10 +68,14 @@ impl Checkpoint {
             matches!(event, Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. })
         };
         let arrivals = run.agenda.iter().filter(|(_, event)| is_in_flight(event)).map(|(due_ns, _)| due_ns);
-        let waits =
-            run.nodes.iter().map(|process| process.downtime.paused_until_ns.max(process.disk_errors.stalled_until(None)));
+        let waits = run
+            .nodes
+            .iter()
+            .map(|process| process.downtime.paused_until_ns.max(process.disk_errors.stalled_until(None)));
         let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
-        for (key, state) in run.nodes.iter().flat_map(|process| process.disks()).flat_map(|disk| disk.states()) {
+        for (key, state) in
+            run.nodes.iter().flat_map(|process| process.disks()).flat_map(|disk| disk.states())
+        {
             states.entry(key).or_default().push(state);
         }
         let mut checkpoint = Self {
@@ -91,7 +101,8 @@ impl Checkpoint {
                 checkpoint.keep(truth, write);
             }
         }
-        // The last write to a reaped key may have lost on timestamp to an earlier delete that is no longer on any disk.
+        // The last write to a reaped key may have lost on timestamp to an earlier delete that is no longer on
+        // any disk.
         checkpoint.floors.retain(|key, _| {
             let key = &run.clients.keys()[*key];
             states.contains_key(key) || run.oracle.findings.one_value.period(key).is_none()
@@ -103,13 +114,17 @@ impl Checkpoint {
         checkpoint
     }
 
-    /// Returns whether the nodes have finished all requests that had started by the checkpoint. A write still in flight to a disk stays undecided.
+    /// Returns whether the nodes have finished all requests that had started by the checkpoint. A write still
+    /// in flight to a disk stays undecided.
     fn try_close(&mut self, run: &Evidence<'_>, timeout_ns: u64, every_ns: u64) -> bool {
         let now_ns = run.agenda.now();
         // A node that is paused before a request times out resumes that request afterwards.
         if now_ns <= self.quiet_ns.saturating_add(timeout_ns) {
-            self.quiet_ns =
-                run.nodes.iter().map(|process| process.downtime.paused_until_ns).fold(self.quiet_ns, u64::max);
+            self.quiet_ns = run
+                .nodes
+                .iter()
+                .map(|process| process.downtime.paused_until_ns)
+                .fold(self.quiet_ns, u64::max);
         }
         let due_ns = self.quiet_ns.saturating_add(timeout_ns + MARGIN_NS);
         if now_ns < due_ns.max(self.at_ns + every_ns) || run.clients.waits_for_any(&self.requests_begun) {
@@ -177,7 +192,8 @@ impl Checkpoints {
         }
     }
 
-    /// Takes the verdicts for forgotten writes. Passing ones are valid only if the writes that superseded them get a final check.
+    /// Takes the verdicts for forgotten writes. Passing ones are valid only if the writes that superseded
+    /// them get a final check.
     pub fn take_judgement(&mut self, reads: &FinalReads) -> Judgement {
         let mut judgement = mem::take(&mut self.judgement);
         let is_read = reads.are_complete();
@@ -186,7 +202,8 @@ impl Checkpoints {
         judgement
     }
 
-    /// Runs with listed visits have checkpoints too, so that an explicit scenario is checked exactly like the run it reproduces.
+    /// Runs with listed visits have checkpoints too, so that an explicit scenario is checked exactly like the
+    /// run it reproduces.
     pub fn forget_old_writes(&mut self, run: &mut Evidence<'_>) {
         let every_ns = run.scenario.judge_every.ns();
         if every_ns == 0 || !run.agenda.is_fault_phase() {
@@ -275,9 +292,11 @@ fn has_begun(requests_begun: &[u64], RequestId(id): RequestId) -> bool {
 /// Returns the cases, violations and exemptions that are in `whole` but not in `part`.
 fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
     let mut rest = Judgement::default();
-    rest.violations.extend(whole.violations.iter().filter(|violation| !part.violations.contains(violation)).cloned());
+    rest.violations
+        .extend(whole.violations.iter().filter(|violation| !part.violations.contains(violation)).cloned());
     for ((guarantee, whole), part) in whole.guarantees.iter().zip(part.guarantees.values()) {
-        let examples = whole.examples().iter().filter(|example| !part.examples().contains(example)).cloned().collect();
+        let examples =
+            whole.examples().iter().filter(|example| !part.examples().contains(example)).cloned().collect();
         let violations = Violations { count: whole.violations().saturating_sub(part.violations()), examples };
         let ruling: Ruling = violations.ruling(whole.cases().saturating_sub(part.cases()), "");
         rest.guarantees.insert(*guarantee, ruling);

@@ -1,6 +1,9 @@
 //! Measures disk queues, and decides whether a long one has an external cause.
 //!
-//! Each disk has an *ideal* twin that gets only the work clients ask for: one read or update at each home, plus a third for syncs and background work. A fault may fill its queue, but never beyond `request_timeout`, because nobody waits for older work. The cluster is under *strain* from when an ideal queue becomes long until it drains. At any other time, a long real queue is self-inflicted.
+//! Each disk has an *ideal* twin that gets only the work clients ask for: one read or update at each home,
+//! plus a third for syncs and background work. A fault may fill its queue, but never beyond
+//! `request_timeout`, because nobody waits for older work. The cluster is under *strain* from when an ideal
+//! queue becomes long until it drains. At any other time, a long real queue is self-inflicted.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;

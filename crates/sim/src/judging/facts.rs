@@ -1,4 +1,5 @@
-//! The facts that can excuse a failed request: what actually happened on the disks, and which messages actually arrived.
+//! The facts that can excuse a failed request: what actually happened on the disks, and which messages
+//! actually arrived.
 
 use std::ops::Range;
 
@@ -56,9 +57,11 @@ struct NodeFacts {
 #[derive(Clone, Copy, Debug, Default)]
 struct PeerFacts {
     suspected_since_ns: Option<u64>,
-    /// Whether the peer's cluster state has arrived since the node started. Until then, the node cannot rule out that its disk is stale.
+    /// Whether the peer's cluster state has arrived since the node started. Until then, the node cannot rule
+    /// out that its disk is stale.
     is_compared: bool,
-    /// When the node's data last could not count at the peer, because one of them had not compared states yet or the node was not serving.
+    /// When the node's data last could not count at the peer, because one of them had not compared states yet
+    /// or the node was not serving.
     withheld_ns: Option<u64>,
 }
 
@@ -89,13 +92,18 @@ impl Facts {
     }
 
     pub fn had_disk_fault(&self, since_ns: u64, node: NodeIndex) -> bool {
-        self.disk_faults.iter().any(|outage| outage.part == Part::Node(node.number()) && *outage.period.end() >= since_ns)
+        self.disk_faults
+            .iter()
+            .any(|outage| outage.part == Part::Node(node.number()) && *outage.period.end() >= since_ns)
     }
 
-    /// Returns the start of a stall whose backlog the disk may still be processing, or `now_ns` if there is none.
+    /// Returns the start of a stall whose backlog the disk may still be processing, or `now_ns` if there is
+    /// none.
     pub fn stall_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
         let stall = self.nodes[node.position()].stall.as_ref();
-        stall.filter(|stall| stall.end.saturating_add(self.hang_ns) >= now_ns).map_or(now_ns, |stall| stall.start)
+        stall
+            .filter(|stall| stall.end.saturating_add(self.hang_ns) >= now_ns)
+            .map_or(now_ns, |stall| stall.start)
     }
 
     pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
@@ -161,8 +169,9 @@ impl Facts {
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         let now_ns = snapshot.at_ns;
         let is_disturbed = snapshot.processes.iter().filter(|process| !process.is_gone()).any(|process| {
-            let moves_data =
-                process.status().is_some_and(|status| status.recovering() > 0 || status.cluster().ring.phase().is_some());
+            let moves_data = process
+                .status()
+                .is_some_and(|status| status.recovering() > 0 || status.cluster().ring.phase().is_some());
             moves_data || process.up_since(now_ns).is_none() || !process.takes_part(now_ns)
         });
         if is_disturbed && self.service.has_had_fault() {
@@ -258,8 +267,9 @@ impl Facts {
         internals.suspicions = self.suspicions.clone();
         let all = || NodeIndex::all(self.nodes.len());
         for (node, facts) in all().zip(&self.nodes) {
-            let lasting =
-                |(peer, peer_facts): (_, &PeerFacts)| Some(suspicion(node, peer, peer_facts.suspected_since_ns?, now_ns));
+            let lasting = |(peer, peer_facts): (_, &PeerFacts)| {
+                Some(suspicion(node, peer, peer_facts.suspected_since_ns?, now_ns))
+            };
             internals.suspicions.extend(all().zip(&facts.peers).filter_map(lasting));
         }
         self.queues.add_to(now_ns, &mut internals);

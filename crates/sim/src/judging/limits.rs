@@ -36,7 +36,9 @@ pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Upda
             .any(|version| matches!(&version.value, Value::DataType(value) if exceeds(value)));
     }
     let before = disk.read(key);
-    let count = |state: &Siblings| state.versions().iter().filter(|version| version.value != Value::Tombstone).count();
+    let count = |state: &Siblings| {
+        state.versions().iter().filter(|version| version.value != Value::Tombstone).count()
+    };
     let bytes_max = cluster.siblings_bytes_max.unwrap_or(u64::MAX).max(before.value_bytes());
     count(&after) > SIBLINGS_MAX.max(count(before)) || (count(&after) > 1 && after.value_bytes() > bytes_max)
 }
@@ -49,14 +51,17 @@ fn without_size_limit(update: &Update) -> Update {
     }
 }
 
-/// The hint bytes that each disk has accepted for each home since it last had none. Nodes measure a hint when they store it, so current sizes would not match.
+/// The hint bytes that each disk has accepted for each home since it last had none. Nodes measure a hint when
+/// they store it, so current sizes would not match.
 #[derive(Debug, Default)]
 pub struct HintRoom(BTreeMap<(NodeIndex, NodeId), u64>);
 
 impl HintRoom {
     pub fn on_start(&mut self, node: NodeIndex, disk: &Disk) {
         self.0.retain(|(of, _), _| *of != node);
-        self.0.extend(disk.hint_totals().into_iter().map(|(home, total)| ((node, home), total.bytes.max(total.keys))));
+        self.0.extend(
+            disk.hint_totals().into_iter().map(|(home, total)| ((node, home), total.bytes.max(total.keys))),
+        );
     }
 
     pub fn on_update(&mut self, node: NodeIndex, change: &Change) {
@@ -65,7 +70,8 @@ impl HintRoom {
         }
     }
 
-    /// Resets the total for each home whose hints are gone. The node itself notices that only during hint delivery.
+    /// Resets the total for each home whose hints are gone. The node itself notices that only during hint
+    /// delivery.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         self.0.retain(|(node, home), _| {
             snapshot.disk(node.id()).hint_index.get(home).is_some_and(|keys| !keys.is_empty())

@@ -1,6 +1,8 @@
-//! Oracles check the cluster's invariants while a simulation runs. They can see inside the nodes and their disks.
+//! Oracles check the cluster's invariants while a simulation runs. They can see inside the nodes and their
+//! disks.
 //!
-//! The simulator reports every node input and output, every disk update, and every fault to the [`Oracle`]. Each invariant is checked in its own file. The oracles also help `cartwheel-check` explain what it finds.
+//! The simulator reports every node input and output, every disk update, and every fault to the [`Oracle`].
+//! Each invariant is checked in its own file. The oracles also help `cartwheel-check` explain what it finds.
 
 mod application;
 mod at_rest;
@@ -168,7 +170,8 @@ pub(crate) struct Oracle {
     outdated_disks: BTreeSet<NodeId>,
     /// The writes that each restored disk held when it was restored.
     restored_writes: BTreeMap<NodeIndex, BTreeSet<WriteId>>,
-    /// The nodes that were restored, or restarted without a saved cluster state, and so cannot know what they are missing.
+    /// The nodes that were restored, or restarted without a saved cluster state, and so cannot know what they
+    /// are missing.
     pub in_doubt: BTreeSet<NodeId>,
     pub rest: RestOracle,
     /// The keys whose copies a fault has just destroyed. `None` means all keys.
@@ -568,7 +571,8 @@ impl Oracle {
         }
     }
 
-    /// Returns whether a majority read can be stale, because a stale disk or a network partition produced a second ring.
+    /// Returns whether a majority read can be stale, because a stale disk or a network partition produced a
+    /// second ring.
     pub fn has_rival_rings(&self) -> bool {
         self.overlap.is_contested()
     }
@@ -629,7 +633,8 @@ impl Oracle {
         self.handoff.on_write_acknowledged(snapshot, key, write);
     }
 
-    /// If an inspection is due, checks the hints on all disks and the Merkle trees on the next disk in turn. Returns whether one was due.
+    /// If an inspection is due, checks the hints on all disks and the Merkle trees on the next disk in turn.
+    /// Returns whether one was due.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) -> bool {
         if !self.new_losses.is_empty() {
             self.assess_losses(snapshot);
@@ -656,7 +661,8 @@ impl Oracle {
     }
 }
 
-/// A superseded write may reappear if it was retried and applied twice, if its dot was pruned, or if a node had to keep a stale copy of it.
+/// A superseded write may reappear if it was retried and applied twice, if its dot was pruned, or if a node
+/// had to keep a stale copy of it.
 fn may_return<'a>(
     requests: &'a Lookup<WriteId, RequestId>,
     once_per_request: &'a OncePerRequestOracle,

@@ -60,7 +60,9 @@ impl RequestSamples {
         }
     }
 
-    /// Returns the first stale read, and a mid-run failure with the most frequent reason. If missed visits outnumber those failures, returns the slowest request instead, as an example of what kept the clients busy.
+    /// Returns the first stale read, and a mid-run failure with the most frequent reason. If missed visits
+    /// outnumber those failures, returns the slowest request instead, as an example of what kept the clients
+    /// busy.
     pub fn violations(&self, clients: &Clients) -> impl Iterator<Item = Violation> {
         let missed = clients.counts().get(&Counter::MissedVisits).copied().unwrap_or(0);
         let frequent = self.failures.iter().max_by_key(|(_, (count, _))| *count);

@@ -5,7 +5,8 @@ use cartwheel_check::{Load, ServiceLog};
 use crate::internal::Scenario;
 use crate::scenario::ArrivalSpec;
 
-/// How long a cluster has to recover its load after a fault, in multiples of `request_timeout`. That is 15 s with a real node's defaults.
+/// How long a cluster has to recover its load after a fault, in multiples of `request_timeout`. That is 15 s
+/// with a real node's defaults.
 const RECOVERY_TIMEOUTS: u64 = 3;
 
 #[derive(Debug, Default)]
@@ -68,7 +69,8 @@ impl ServiceRecord {
     }
 }
 
-/// Returns the period in which the load exceeds its initial rate, if it later drops back. The cluster must recover from that as from a fault.
+/// Returns the period in which the load exceeds its initial rate, if it later drops back. The cluster must
+/// recover from that as from a fault.
 fn spike(scenario: &Scenario) -> Option<(u64, u64)> {
     let ArrivalSpec::Open { rate } = scenario.workload.arrivals else { return None };
     let changes = scenario.further.workload.rate_changes.as_deref()?;

@@ -14,7 +14,8 @@ use crate::internal::{ExpectSpec, Scenario};
 const SIBLINGS_BYTES_MAX: u64 = 16 << 20;
 const TOMBSTONE_RETENTION: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
 
-/// An `[[app_visit]]` section: one action of an application's client. If the client is still busy at that time, the visit starts as soon as it is free.
+/// An `[[app_visit]]` section: one action of an application's client. If the client is still busy at that
+/// time, the visit starts as soon as it is free.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -33,7 +34,8 @@ pub struct AppVisit {
 }
 
 impl ClusterSpec {
-    /// Returns the defaults for applications. Timeouts and limits are those of a real node. Background work keeps the simulator's pace, which the `settle` times of scenarios assume.
+    /// Returns the defaults for applications. Timeouts and limits are those of a real node. Background work
+    /// keeps the simulator's pace, which the `settle` times of scenarios assume.
     pub(crate) fn of_application(nodes: u32) -> Self {
         let real = Config::new(NodeId(1), Ring::new(&[NodeId(1)], 64, 1).expect("one node makes a ring"));
         Self {
@@ -55,7 +57,8 @@ fn cluster_defaults() -> Table {
 }
 
 impl Scenario {
-    /// Like [`Self::parse`] followed by [`Scenario::for_application`], but with a real node's timeouts and limits as defaults.
+    /// Like [`Self::parse`] followed by [`Scenario::for_application`], but with a real node's timeouts and
+    /// limits as defaults.
     pub fn parse_for_application(file: &str, text: &str) -> Result<Self, ScenarioError> {
         #[derive(Deserialize)]
         struct Named {
@@ -99,7 +102,8 @@ impl Scenario {
         self.text(&defaults)
     }
 
-    /// Keeps the cluster, the faults, and the clients' number and pacing. Drops everything specific to the built-in workload.
+    /// Keeps the cluster, the faults, and the clients' number and pacing. Drops everything specific to the
+    /// built-in workload.
     pub fn for_application(mut self) -> Self {
         let never = Probability::default();
         if let KindSpec::Ycsb { .. } | KindSpec::DataTypes { .. } = self.workload.kind {

@@ -1,4 +1,5 @@
-//! Validation of values that are out of range or contradict each other. Each error gives the key and the allowed values.
+//! Validation of values that are out of range or contradict each other. Each error gives the key and the
+//! allowed values.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -209,7 +210,12 @@ impl Scenario {
             )?;
         }
         let visits: BTreeSet<_> = self.visit.iter().map(|visit| (visit.at, visit.client)).collect();
-        match workload.requests.listed.iter().position(|unusual| !visits.contains(&(unusual.at, unusual.client))) {
+        match workload
+            .requests
+            .listed
+            .iter()
+            .position(|unusual| !visits.contains(&(unusual.at, unusual.client)))
+        {
             Some(index) => {
                 let key = format!("workload.{}.requests.listed[{index}]", workload.kind.name());
                 Err((key, "no `[[visit]]` has this `at` and this `client`".into()))
@@ -245,7 +251,8 @@ impl Scenario {
             return Err((".after.then".into(), "allowed: one or more faults other than `after`".into()));
         }
         faults.iter().enumerate().try_for_each(|(index, fault)| {
-            // A delay may extend past the end of the run. The report then says that the fault was never injected.
+            // A delay may extend past the end of the run. The report then says that the fault was never
+            // injected.
             let checked = self.check_fault(&fault.clone().struck_at(Span::default()));
             checked.map_err(|(key, message)| (format!(".after.then[{index}]{key}"), message))
         })

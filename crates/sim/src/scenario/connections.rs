@@ -11,9 +11,11 @@ use crate::internal::Scenario;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherNetworkKeys {
-    /// Whether nodes queue and encode messages as real ones do, and send them over ordered byte streams. Required for the peer protocol keys below.
+    /// Whether nodes queue and encode messages as real ones do, and send them over ordered byte streams.
+    /// Required for the peer protocol keys below.
     pub connections: Option<bool>,
-    /// Whether messages on a link arrive in order. Applies with or without a leader, and does not require `connections`.
+    /// Whether messages on a link arrive in order. Applies with or without a leader, and does not require
+    /// `connections`.
     pub ordered: Option<bool>,
     /// The peer protocol version. Defaults to the latest.
     pub connection_version: Option<u32>,

@@ -96,7 +96,8 @@ pub enum Counter {
     MessagesDelayed,
     /// Several dots were issued for one request, by several coordinators or by one that had restarted.
     RequestsDoneTwice,
-    /// At the end, a superseded version had reappeared harmlessly, because a causal history was pruned or a request was applied twice.
+    /// At the end, a superseded version had reappeared harmlessly, because a causal history was pruned or a
+    /// request was applied twice.
     FalseSiblingsExplained,
     Deletes,
     /// A get returned neither a write acknowledged before it started, nor a version that had seen that write.

@@ -7,13 +7,15 @@ use serde::{Deserialize, Serialize};
 use super::Probability;
 use crate::internal::Counter;
 
-/// The `[expect]` section. By default, no acknowledged write may be lost, and the replicas of each key must be equal at the end.
+/// The `[expect]` section. By default, no acknowledged write may be lost, and the replicas of each key must
+/// be equal at the end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ExpectSpec {
     /// The minimum number of acknowledged writes that must be lost, for scenarios that demonstrate data loss.
     pub lost_writes_min: u64,
-    /// The maximum number of acknowledged writes that may be lost. Defaults to 0, or unlimited if `lost_writes_min` is set.
+    /// The maximum number of acknowledged writes that may be lost. Defaults to 0, or unlimited if
+    /// `lost_writes_min` is set.
     pub lost_writes_max: Option<u64>,
     /// The maximum number of keys whose replicas differ at the end of the run.
     pub diverged_keys_max: u64,

@@ -12,7 +12,8 @@ use super::units::{QuorumSpec, Span};
 /// Fields with the same name have the same meaning in all faults:
 ///
 /// - `at` is when the fault starts, and `lasts` is the time until it ends or until a stopped node restarts.
-/// - `node` is the affected node. For an operator action, it is the node that the operator adds, changes or contacts.
+/// - `node` is the affected node. For an operator action, it is the node that the operator adds, changes or
+///   contacts.
 /// - `back` is the age of a disk snapshot, rounded up to whole seconds and capped at the age of the run.
 /// - `every` is the period of a repeating fault.
 /// - `one_in` makes one in this many disk operations fail, at random.
@@ -23,8 +24,8 @@ use super::units::{QuorumSpec, Span};
 pub enum Fault {
     /// A power failure: the node loses its memory and everything that it has not synced.
     Crash { at: Span, lasts: Span, node: u32 },
-    /// The process is killed, as by `kill -9`. The node loses its memory, but the disk keeps everything that was written,
-    /// synced or not. A later power failure can still lose the part that was not synced.
+    /// The process is killed, as by `kill -9`. The node loses its memory, but the disk keeps everything that
+    /// was written, synced or not. A later power failure can still lose the part that was not synced.
     Kill { at: Span, lasts: Span, node: u32 },
     /// A clean restart: the node drops its in-flight requests, syncs everything, and stops.
     Restart { at: Span, lasts: Span, node: u32 },
@@ -62,7 +63,8 @@ pub enum Fault {
     SlowNode { at: Span, lasts: Span, node: u32, factor: u32 },
     /// `percent` of the messages are delayed by `by` on average, as on a connection that has to retransmit.
     LateLink { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32>, percent: u32, by: Span },
-    /// The process is paused while its clocks keep running, as after `SIGSTOP`. Messages to it are queued until it resumes.
+    /// The process is paused while its clocks keep running, as after `SIGSTOP`. Messages to it are queued
+    /// until it resumes.
     Pause { at: Span, lasts: Span, node: u32 },
     /// The machine sleeps. Like `pause`, but the monotonic clock stops too. The wall clock keeps running.
     Suspend { at: Span, lasts: Span, node: u32 },
@@ -72,11 +74,14 @@ pub enum Fault {
     Flapping { at: Span, lasts: Span, side: Vec<u32>, every: Span },
     /// An operator restarts the members one at a time, as for an upgrade. Each is down for `lasts`.
     RollingRestart { at: Span, lasts: Span, every: Span },
-    /// The disk acknowledges syncs without performing them. If the power fails before a later sync succeeds, some of that data is lost. The disk is not empty afterwards, so the node has no obvious sign of the loss.
+    /// The disk acknowledges syncs without performing them. If the power fails before a later sync succeeds,
+    /// some of that data is lost. The disk is not empty afterwards, so the node has no obvious sign of the
+    /// loss.
     LyingSync { at: Span, lasts: Span, node: u32 },
     /// A crash that damages data the disk had already synced.
     DamageDisk { at: Span, lasts: Span, node: u32, what: DiskDamage },
-    /// Some syncs fail. The disk still returns the data, and later syncs succeed, but the data never becomes durable.
+    /// Some syncs fail. The disk still returns the data, and later syncs succeed, but the data never becomes
+    /// durable.
     SyncErrors {
         at: Span,
         lasts: Span,
@@ -110,7 +115,8 @@ pub enum Fault {
     Leave { at: Span, node: u32 },
     /// An operator replaces a member with the spare node `with`. A member that is down is declared dead.
     Replace { at: Span, node: u32, with: u32 },
-    /// An operator sets properties of a bucket, retrying until that succeeds. `allow_mult = false` and `last_write_wins = true` lose acknowledged writes.
+    /// An operator sets properties of a bucket, retrying until that succeeds. `allow_mult = false` and
+    /// `last_write_wins = true` lose acknowledged writes.
     #[serde(rename = "set_props")]
     #[strum(serialize = "set_props")]
     SetBucketProps {
@@ -124,7 +130,8 @@ pub enum Fault {
         allow_mult: Option<bool>,
         last_write_wins: Option<bool>,
     },
-    /// [`Self::SetBucketProps`] without `n_val`, for the released API. Files are always parsed as `SetBucketProps`.
+    /// [`Self::SetBucketProps`] without `n_val`, for the released API. Files are always parsed as
+    /// `SetBucketProps`.
     #[serde(rename = "set_props", skip_deserializing)]
     SetProps {
         at: Span,
@@ -137,11 +144,13 @@ pub enum Fault {
     },
     /// A member and its disk are destroyed, and an operator declares the member dead.
     Remove { at: Span, node: u32 },
-    /// An operator changes a bucket type, retrying until that succeeds. No workload key has this type, but all nodes must learn about it.
+    /// An operator changes a bucket type, retrying until that succeeds. No workload key has this type, but
+    /// all nodes must learn about it.
     SetType { at: Span, node: u32, name: String, step: TypeStep, node_confirms: Option<u8> },
     /// All nodes lose power at the same moment.
     PowerCut { at: Span, lasts: Span },
-    /// All nodes lose power, and an operator restores each from its backup. The nodes in `empty` have no backup. If `back` is 0, the backups are complete and no write is undone.
+    /// All nodes lose power, and an operator restores each from its backup. The nodes in `empty` have no
+    /// backup. If `back` is 0, the backups are complete and no write is undone.
     RestoreCluster {
         at: Span,
         lasts: Span,
@@ -157,7 +166,8 @@ pub enum Fault {
         #[serde(default)]
         nodes: Vec<u32>,
     },
-    /// An operator stops `nodes` cleanly, and restores their last `copy_stopped` copies. An empty list means all nodes.
+    /// An operator stops `nodes` cleanly, and restores their last `copy_stopped` copies. An empty list means
+    /// all nodes.
     RollBack {
         at: Span,
         lasts: Span,
@@ -201,11 +211,13 @@ pub enum Fault {
         #[serde(default)]
         bucket: u32,
     },
-    /// The faults in `then` wait for the first `event` after `at`, on `node` if given and on any node otherwise. Their own `at` is the delay after the event.
+    /// The faults in `then` wait for the first `event` after `at`, on `node` if given and on any node
+    /// otherwise. Their own `at` is the delay after the event.
     After { at: Span, event: Trigger, node: Option<u32>, then: Vec<Fault> },
     /// An operator raises N, as soon as the cluster has enough members.
     RaiseN { at: Span, n: u8 },
-    /// An operator cancels the next ring change that copies data. The nodes it was adding leave again, except that those in `dead` are destroyed.
+    /// An operator cancels the next ring change that copies data. The nodes it was adding leave again, except
+    /// that those in `dead` are destroyed.
     Cancel {
         at: Span,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -239,7 +251,8 @@ pub enum Trigger {
     Fetched,
     /// The node handed off a record, or delivered a hint.
     HandedOver,
-    /// The cluster recovered from all data loss: all nodes are running, and each key has been equal on all its homes.
+    /// The cluster recovered from all data loss: all nodes are running, and each key has been equal on all
+    /// its homes.
     Healed,
 }
 
@@ -282,7 +295,8 @@ pub enum DiskDamage {
     ClusterFile,
     /// A journal page, damaged right after a power cut, before a restart has repaired the end of the journal.
     PageBeforeRecovery,
-    /// A block of a table. A range of keys disappears or reverts to older versions. Different nodes' ranges do not overlap.
+    /// A block of a table. A range of keys disappears or reverts to older versions. Different nodes' ranges
+    /// do not overlap.
     Block,
     /// The table with the latest changes to all keys, so that they revert to older versions.
     Table,
@@ -396,11 +410,13 @@ impl Fault {
         if let Self::After { then, .. } = self { then } else { std::slice::from_ref(self) }
     }
 
-    /// Returns the start and end of the period in which the fault keeps its node down or paused. Returns `None` for faults that stop several nodes at once or wait for an event.
+    /// Returns the start and end of the period in which the fault keeps its node down or paused. Returns
+    /// `None` for faults that stop several nodes at once or wait for an event.
     pub fn downtime(&self) -> Option<(Span, Span)> {
         match self {
             Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } if nodes.len() != 1 => None,
-            // The length of a rolling restart depends on the number of members, so this assumes the worst case.
+            // The length of a rolling restart depends on the number of members, so this assumes the worst
+            // case.
             Self::RollingRestart { at, .. } => Some((*at, Span::from_ns(u64::MAX))),
             Self::Pause { .. } | Self::Suspend { .. } | Self::CrashLoop { .. } => self.period(),
             _ if self.stops_nodes() => self.period(),
@@ -430,7 +446,8 @@ impl Fault {
         Some((*at, Span::from_ns(at.ns().saturating_add(lasts?.ns()))))
     }
 
-    /// Renumbers the fault's nodes, dropping those for which `rename` returns `None`. Returns whether the fault still has an effect.
+    /// Renumbers the fault's nodes, dropping those for which `rename` returns `None`. Returns whether the
+    /// fault still has an effect.
     pub fn retain_nodes(&mut self, rename: impl Fn(u32) -> Option<u32>) -> bool {
         self.rename_nodes(&rename)
     }
@@ -495,7 +512,8 @@ impl Fault {
         }
     }
 
-    /// Returns the nodes that the fault lists, numbered from 1 and possibly with duplicates. Empty for a fault that hits all nodes.
+    /// Returns the nodes that the fault lists, numbered from 1 and possibly with duplicates. Empty for a
+    /// fault that hits all nodes.
     pub fn nodes(&self) -> Vec<u32> {
         let node_list = RefCell::new(Vec::new());
         self.clone().retain_nodes(|node| {

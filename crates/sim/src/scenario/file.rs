@@ -28,7 +28,8 @@ pub struct Scenario {
     /// How long the converged cluster must stay idle while all keys are read again.
     #[serde(default, skip_serializing_if = "Span::is_zero_ref")]
     pub rest: Span,
-    /// How often the writes that no node holds any more are checked and then forgotten. With 0, all writes are kept until the end of the run.
+    /// How often the writes that no node holds any more are checked and then forgotten. With 0, all writes
+    /// are kept until the end of the run.
     #[serde(default = "millis::<10_000>", skip_serializing_if = "is_ten_seconds")]
     pub judge_every: Span,
     /// The `[cluster]` section. Only `nodes` is required.
@@ -86,7 +87,8 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// Finalizes a modified scenario, such as a shrunk one, by dropping its origin and any additional keys that refer to nodes or times it no longer has.
+    /// Finalizes a modified scenario, such as a shrunk one, by dropping its origin and any additional keys
+    /// that refer to nodes or times it no longer has.
     #[must_use]
     pub fn into_variant(mut self) -> Self {
         let nodes = self.cluster.nodes + self.cluster.spares;
@@ -111,7 +113,8 @@ impl Scenario {
         }
     }
 
-    /// Returns the listed faults, with each `after` fault replaced by the faults in its `then`. For those, `at` is a delay.
+    /// Returns the listed faults, with each `after` fault replaced by the faults in its `then`. For those,
+    /// `at` is a delay.
     pub fn all_faults(&self) -> impl Iterator<Item = &Fault> {
         self.fault.iter().flat_map(Fault::parts)
     }

@@ -1,6 +1,9 @@
 //! The initial ring of a simulated cluster.
 //!
-//! Scripted scenarios refer to specific nodes and keys, so the homes of a key must be predictable. In every release, partitions are therefore assigned to the founding members round-robin. Membership changes use the core's claim algorithm, as do founding members with zones or weights. A scenario can also list the homes explicitly.
+//! Scripted scenarios refer to specific nodes and keys, so the homes of a key must be predictable. In every
+//! release, partitions are therefore assigned to the founding members round-robin. Membership changes use the
+//! core's claim algorithm, as do founding members with zones or weights. A scenario can also list the homes
+//! explicitly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +21,8 @@ impl Scenario {
     ///
     /// # Errors
     ///
-    /// Fails if the number of partitions or homes is invalid, which cannot happen in a scenario parsed from a file.
+    /// Fails if the number of partitions or homes is invalid, which cannot happen in a scenario parsed from a
+    /// file.
     pub fn first_ring(&self) -> Result<Ring, RingError> {
         let ClusterSpec { nodes, partitions, n, ref homes, old_ring, .. } = self.cluster;
         if !homes.is_empty() {
@@ -107,7 +111,9 @@ impl ClusterSpec {
         // The cluster would immediately rebalance to give such a member its share.
         let listed: BTreeSet<&u32> = homes.iter().flatten().collect();
         if let Some(node) = (1..=nodes).find(|node| !homes.is_empty() && !listed.contains(node)) {
-            return wrong(format!("node {node} is in no list; allowed: each founding member in at least one"));
+            return wrong(format!(
+                "node {node} is in no list; allowed: each founding member in at least one"
+            ));
         }
         if homes.len() > partitions as usize {
             return wrong(format!(
@@ -130,7 +136,8 @@ pub(crate) fn share(weight: u16, zone: u32) -> Share {
     Share { weight, zone: if zone == 0 { String::new() } else { format!("z{zone}") } }
 }
 
-/// Returns the owner of each partition. Each round lists every node once, in the same order. If there are too few partitions for full rounds, evenly spaced rounds skip one or more nodes.
+/// Returns the owner of each partition. Each round lists every node once, in the same order. If there are too
+/// few partitions for full rounds, evenly spaced rounds skip one or more nodes.
 fn owners(nodes: u32, partitions: u32) -> Vec<NodeId> {
     let rounds = partitions.div_ceil(nodes);
     let surplus = rounds * nodes - partitions;

@@ -10,7 +10,8 @@ use super::{
 #[cfg(doc)]
 use crate::ScenarioFile;
 
-/// The additional keys of a scenario file, for which [`Scenario`](crate::Scenario) has no field. Each is `None` unless the file sets it.
+/// The additional keys of a scenario file, for which [`Scenario`](crate::Scenario) has no field. Each is
+/// `None` unless the file sets it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -46,7 +47,8 @@ pub struct FurtherClockKeys {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherExpectKeys {
-    /// The maximum number of keys that do not behave like linearizable registers. By default, this is checked only in runs with a leader, where the limit is 0.
+    /// The maximum number of keys that do not behave like linearizable registers. By default, this is checked
+    /// only in runs with a leader, where the limit is 0.
     pub nonlinearizable_keys_max: Option<u64>,
 }
 
@@ -62,9 +64,11 @@ pub struct FurtherDiskKeys {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherWorkloadKeys {
-    /// Makes one in this many puts and deletes conditional on the key being as its client last saw it. 0 disables this.
+    /// Makes one in this many puts and deletes conditional on the key being as its client last saw it. 0
+    /// disables this.
     pub conditional_every: Option<u32>,
-    /// Enables the ledger: extra keys, next to the workload, that get requests of every kind, including exports and imports. The value is the mean pause between two tasks on one key. 0 disables the ledger.
+    /// Enables the ledger: extra keys, next to the workload, that get requests of every kind, including
+    /// exports and imports. The value is the mean pause between two tasks on one key. 0 disables the ledger.
     pub ledger_every: Option<Span>,
     /// Which node gets the first attempt of a request. Defaults to any node in the client's zone.
     pub routing: Option<Routing>,
@@ -89,21 +93,28 @@ pub struct FurtherWorkloadKeys {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherClusterKeys {
-    /// Whether fallbacks without the key count towards the quorum of a get whose other homes are unreachable (a sloppy read). Defaults to `true`.
+    /// Whether fallbacks without the key count towards the quorum of a get whose other homes are unreachable
+    /// (a sloppy read). Defaults to `true`.
     pub fallbacks_fill_reads: Option<bool>,
-    /// The storage queue delay at which a node rejects new work. 0 means no limit. Defaults to that of a real node.
+    /// The storage queue delay at which a node rejects new work. 0 means no limit. Defaults to that of a real
+    /// node.
     pub storage_wait_max: Option<Span>,
     /// How long tombstones are retained after all nodes have agreed on them. Defaults to 0.
     pub tombstone_retention: Option<Span>,
-    /// The number of keys per reaping round, and per page of tombstones or expired values. Cannot exceed a real node's limit.
+    /// The number of keys per reaping round, and per page of tombstones or expired values. Cannot exceed a
+    /// real node's limit.
     pub reap_batch_max: Option<u32>,
     /// The number of tombstones that a node reaps concurrently. Cannot exceed a real node's limit.
     pub reap_candidates_max: Option<u32>,
-    /// The backlog of tombstones to delete or timestamp at which a node pauses reaping. Cannot exceed a real node's limit.
+    /// The backlog of tombstones to delete or timestamp at which a node pauses reaping. Cannot exceed a real
+    /// node's limit.
     pub reap_waiting_drops_max: Option<u32>,
-    /// If set, a sole founding member keeps its configuration, and listens this long before it bootstraps a cluster on an empty disk. By default it does not wait, and an operator adds the other members to its configuration.
+    /// If set, a sole founding member keeps its configuration, and listens this long before it bootstraps a
+    /// cluster on an empty disk. By default it does not wait, and an operator adds the other members to its
+    /// configuration.
     pub founding_wait: Option<Span>,
-    /// Whether operators avoid commits and cancels that would need an unreachable node, and restart a node only if `ok-to-stop` allows it.
+    /// Whether operators avoid commits and cancels that would need an unreachable node, and restart a node
+    /// only if `ok-to-stop` allows it.
     pub careful_operators: Option<bool>,
     /// Whether a joining node reuses the name and address of one that has left.
     pub reuses_names: Option<bool>,
@@ -113,17 +124,21 @@ pub struct FurtherClusterKeys {
     pub election_timeout: Option<Span>,
     /// How a leader serves gets. Defaults to `log`.
     pub leader_reads: Option<LeaderReads>,
-    /// The number of increment request IDs that a counter remembers per node. Cannot exceed a real node's limit.
+    /// The number of increment request IDs that a counter remembers per node. Cannot exceed a real node's
+    /// limit.
     pub counter_names_max: Option<u32>,
     /// The number of numbered retries that a key remembers. Defaults to that of a real node.
     pub retries_remembered_max: Option<u32>,
-    /// The number of removes in one value that can wait for updates they have seen. Cannot exceed a real node's limit.
+    /// The number of removes in one value that can wait for updates they have seen. Cannot exceed a real
+    /// node's limit.
     pub deferred_removes_max: Option<u32>,
     /// The number of completed puts that a node remembers. Defaults to that of a real node.
     pub puts_remembered_max: Option<u32>,
-    /// The probability that a get repairs the stale homes it finds. A get that needs all homes always does. Defaults to 1.
+    /// The probability that a get repairs the stale homes it finds. A get that needs all homes always does.
+    /// Defaults to 1.
     pub read_repair_chance: Option<Probability>,
-    /// Whether each seed shuffles the founding members in the first ring, so that a fault on fixed nodes hits random ring positions.
+    /// Whether each seed shuffles the founding members in the first ring, so that a fault on fixed nodes hits
+    /// random ring positions.
     pub shuffle_homes: Option<bool>,
 }
 

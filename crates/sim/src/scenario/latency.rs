@@ -20,10 +20,12 @@ pub enum Latency {
         min: Span,
         mean: Span,
     },
-    /// The logarithm of the duration is normally distributed, with the standard deviation `sigma`. This gives a long
-    /// tail, like that of real networks and disks. With a `sigma` of 0.5, the 99th percentile is 3.2 times the median.
+    /// The logarithm of the duration is normally distributed, with the standard deviation `sigma`. This gives
+    /// a long tail, like that of real networks and disks. With a `sigma` of 0.5, the 99th percentile is 3.2
+    /// times the median.
     LogNormal { median: Span, sigma: f64 },
-    /// A heavy tail: doubling a duration makes it 2^-alpha times as likely to be exceeded. Samples are capped at `max`, since the distribution would otherwise have no mean for an `alpha` of 1 or less.
+    /// A heavy tail: doubling a duration makes it 2^-alpha times as likely to be exceeded. Samples are capped
+    /// at `max`, since the distribution would otherwise have no mean for an `alpha` of 1 or less.
     Pareto {
         min: Span,
         alpha: f64,
@@ -32,7 +34,8 @@ pub enum Latency {
     },
     /// Each sample comes from one of several distributions, for example the hits and misses of a cache.
     Mixture { of: Vec<Share> },
-    /// A recorded histogram, with buckets in ascending order. Within a bucket, all durations are equally likely.
+    /// A recorded histogram, with buckets in ascending order. Within a bucket, all durations are equally
+    /// likely.
     Histogram { buckets: Vec<Bucket> },
 }
 
@@ -80,7 +83,8 @@ impl Latency {
             }
             Self::Histogram { buckets } => {
                 let falls = buckets.windows(2).find(|pair| pair[1].up_to <= pair[0].up_to)?;
-                let message = format!("{} after {}; allowed: ascending order", falls[1].up_to, falls[0].up_to);
+                let message =
+                    format!("{} after {}; allowed: ascending order", falls[1].up_to, falls[0].up_to);
                 Some(("buckets", message))
             }
             _ => None,

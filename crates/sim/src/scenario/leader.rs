@@ -37,7 +37,8 @@ pub enum Replication {
     /// The nodes run Cartwheel's core, with sloppy quorums and siblings.
     #[default]
     Leaderless,
-    /// The homes of a key elect a leader, and agree on a log with Multi-Paxos. Only the simulator has this design.
+    /// The homes of a key elect a leader, and agree on a log with Multi-Paxos. Only the simulator has this
+    /// design.
     Leader,
 }
 
@@ -49,9 +50,11 @@ pub enum LeaderReads {
     /// A get is a log entry, like a put.
     #[default]
     Log,
-    /// The leader answers from its own state. It has no lease, so the answer may be stale if another leader has been elected.
+    /// The leader answers from its own state. It has no lease, so the answer may be stale if another leader
+    /// has been elected.
     Local,
-    /// The leader answers from its own state once a majority confirms that it is still the leader. This takes a round trip, but no sync.
+    /// The leader answers from its own state once a majority confirms that it is still the leader. This takes
+    /// a round trip, but no sync.
     Confirmed,
 }
 
@@ -95,9 +98,13 @@ impl Scenario {
         if let Some((key, _)) =
             [("cluster.r", self.cluster.r), ("cluster.w", self.cluster.w)].into_iter().find(is_no_majority)
         {
-            return Err((key.into(), format!("this is not a majority of {n}; allowed {WITH_LEADER}: quorum")));
+            return Err((
+                key.into(),
+                format!("this is not a majority of {n}; allowed {WITH_LEADER}: quorum"),
+            ));
         }
-        let listed = self.fault.iter().enumerate().map(|(index, fault)| (format!("fault[{index}]"), fault.name()));
+        let listed =
+            self.fault.iter().enumerate().map(|(index, fault)| (format!("fault[{index}]"), fault.name()));
         let weights =
             self.nemesis.iter().flat_map(|nemesis| nemesis.weights()).filter(|(.., weight)| *weight > 0);
         let mut faults = listed.chain(weights.map(|(_, name, _)| (format!("nemesis.{name}"), name)));

@@ -38,7 +38,8 @@ pub struct RateChange {
 }
 
 impl RateChange {
-    /// Creates a rate change. The values are not validated until [`ScenarioFile::parse`](crate::ScenarioFile::parse).
+    /// Creates a rate change. The values are not validated until
+    /// [`ScenarioFile::parse`](crate::ScenarioFile::parse).
     pub fn new(at: Span, rate: f64, over: Span) -> Self {
         Self { at, rate, over }
     }
@@ -73,7 +74,8 @@ impl DiskSpeeds {
         Self { slow: slow.unwrap_or_default().to_vec(), end_ns: duration.ns() }
     }
 
-    /// Returns the duration of work that starts at `now_ns` and takes `usual_ns` on a healthy disk. Work that outlasts the slow period continues at normal speed. `node` is numbered from 1.
+    /// Returns the duration of work that starts at `now_ns` and takes `usual_ns` on a healthy disk. Work that
+    /// outlasts the slow period continues at normal speed. `node` is numbered from 1.
     #[inline]
     pub fn took_ns(&self, node: u32, now_ns: u64, usual_ns: u64) -> u64 {
         let took_ns = |disk: &SlowDisk| {
@@ -88,7 +90,8 @@ impl DiskSpeeds {
 }
 
 impl Scenario {
-    /// Attaches the contents of `workload.file`, whose keys become the workload's. A scenario with `workload.file` fails if it is run without them.
+    /// Attaches the contents of `workload.file`, whose keys become the workload's. A scenario with
+    /// `workload.file` fails if it is run without them.
     pub fn set_requests(&mut self, requests: RequestFile) -> Result<(), String> {
         let keys = requests.key_count();
         let listed = self.visit.iter().map(|visit| visit.cart + 1).max();

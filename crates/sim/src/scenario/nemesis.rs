@@ -28,7 +28,8 @@ macro_rules! random_faults {
             /// Whether a data loss that would exceed the budget is postponed until the cluster has healed.
             #[serde(default)]
             pub losses_after_healing: bool,
-            /// The probability of injecting a fault at a node or its peer just as the node enters a rare protocol state.
+            /// The probability of injecting a fault at a node or its peer just as the node enters a rare
+            /// protocol state.
             #[serde(default, skip_serializing_if = "is_zero")]
             pub coincide: Probability,
         }
@@ -47,7 +48,8 @@ macro_rules! random_faults {
     };
 }
 
-// Every seed's faults depend on this order, so add new kinds at the end. `Replace` removes a node if no spare is left. `SetProps` sets `node_confirms` on the first bucket.
+// Every seed's faults depend on this order, so add new kinds at the end. `Replace` removes a node if no spare
+// is left. `SetProps` sets `node_confirms` on the first bucket.
 random_faults! {
     Crash crash, Partition partition, OneWay one_way, WipeDisk wipe_disk, WipeKey wipe_key,
     PartialPartition partial_partition, DropAcks drop_acks, SlowNode slow_node, ClockJump clock_jump,

@@ -81,8 +81,9 @@ impl NetworkSpec {
             ("client", self.client.as_ref()),
             ("reordering_delay", Some(&self.reordering_delay)),
         ];
-        let check =
-            |(key, latency): (&str, Option<&Latency>)| latency.map(|latency| latency.check(&format!("network.{key}")));
+        let check = |(key, latency): (&str, Option<&Latency>)| {
+            latency.map(|latency| latency.check(&format!("network.{key}")))
+        };
         latencies.into_iter().filter_map(check).collect()
     }
 }
@@ -113,7 +114,8 @@ impl PublishedLatencies {
         let (write, others) = match self {
             Self::LnkdSsd => (ssd.clone(), ssd),
             Self::LnkdDisk | Self::Wan => (fit(3_800, 1_050, 1.51, 0.183), ssd),
-            // The table lists an alpha of 3.35, but the authors' code uses 3.5, and only that reproduces their results.
+            // The table lists an alpha of 3.35, but the authors' code uses 3.5, and only that reproduces
+            // their results.
             Self::Ymmr => (fit(9_390, 3_000, 3.5, 0.002_8), fit(9_820, 1_500, 3.8, 0.021_7)),
         };
         [write, others.clone(), others.clone(), others]
@@ -125,7 +127,8 @@ impl PublishedLatencies {
     }
 }
 
-/// Returns a mixture of a Pareto body, with weight `body` out of 10,000, and an exponential tail with rate `lambda` per millisecond.
+/// Returns a mixture of a Pareto body, with weight `body` out of 10,000, and an exponential tail with rate
+/// `lambda` per millisecond.
 fn fit(body: u32, min_us: u64, alpha: f64, lambda: f64) -> Latency {
     let pareto = Latency::Pareto { min: Span::from_us(min_us), alpha, max: Span::from_ms(10_000) };
     let tail = Latency::Exponential { min: Span::default(), mean: Span::from_ns((1e6 / lambda) as u64) };

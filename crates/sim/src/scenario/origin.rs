@@ -1,6 +1,8 @@
-//! Records which build wrote a scenario file, and the digest of its run. A seed reproduces its run only in the same build.
+//! Records which build wrote a scenario file, and the digest of its run. A seed reproduces its run only in
+//! the same build.
 //!
-//! The origin is stored as a comment, so every release can read the file, and files written by a55af26b have an origin too.
+//! The origin is stored as a comment, so every release can read the file, and files written by a55af26b have
+//! an origin too.
 
 use crate::internal::Scenario;
 use crate::{BUILD, Report};
@@ -43,7 +45,8 @@ impl Origin {
         Some(Self { version, commit, digest: after(WITH_DIGEST), flaw: after(WITH_FLAW), seed })
     }
 
-    /// If a different build wrote the file, returns a message that says so and explains how to install that build.
+    /// If a different build wrote the file, returns a message that says so and explains how to install that
+    /// build.
     pub fn other_build(&self) -> Option<String> {
         let same_only = format!("this is {BUILD}, and a seed may give a different run in a different build");
         let Some(version) = &self.version else {
@@ -68,7 +71,8 @@ impl Origin {
         Some(format!("cartwheel {name} wrote the file; {same_only}\n{install}"))
     }
 
-    /// Returns a message about whether `report` matches the recorded run. Returns `None` if the seed or planted bug differs, or if both build and digest match.
+    /// Returns a message about whether `report` matches the recorded run. Returns `None` if the seed or
+    /// planted bug differs, or if both build and digest match.
     pub fn compare(&self, report: &Report) -> Option<String> {
         let digest =
             self.digest.as_ref().filter(|_| (self.seed, &self.flaw) == (report.seed, &report.flaw))?;
@@ -85,7 +89,8 @@ impl Origin {
 }
 
 impl Scenario {
-    /// Like [`Self::to_file`], but records the seed and [`Origin`] of `report`, which must come from a run of this scenario.
+    /// Like [`Self::to_file`], but records the seed and [`Origin`] of `report`, which must come from a run of
+    /// this scenario.
     pub fn to_file_of(&self, report: &Report) -> String {
         let mut file = self.clone();
         file.seed = Some(report.seed);
@@ -98,9 +103,12 @@ fn build(text: &str) -> (Option<String>, Option<String>) {
     (word(text), text.split_once(" (").and_then(|(_, rest)| word(rest)))
 }
 
-/// Returns the first word of `text`. It may end up in a shell command, so it never contains shell metacharacters.
+/// Returns the first word of `text`. It may end up in a shell command, so it never contains shell
+/// metacharacters.
 fn word(text: &str) -> Option<String> {
-    let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && !".-+".contains(letter)).unwrap_or(text.len());
+    let end = text
+        .find(|letter: char| !letter.is_ascii_alphanumeric() && !".-+".contains(letter))
+        .unwrap_or(text.len());
     Some(text[..end].trim_matches(['.', '-']).to_owned()).filter(|word| !word.is_empty())
 }
 

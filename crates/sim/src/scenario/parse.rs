@@ -10,7 +10,8 @@ use cartwheel_toml::{Defaults, Mistake, find_line};
 use super::{FurtherKeys, Origin};
 use crate::internal::Scenario;
 
-/// An invalid or unreadable scenario file. Displayed as `FILE:LINE: KEY: MESSAGE`, omitting the line and key if unknown.
+/// An invalid or unreadable scenario file. Displayed as `FILE:LINE: KEY: MESSAGE`, omitting the line and key
+/// if unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ScenarioError {
     file: String,
@@ -55,7 +56,8 @@ impl ScenarioError {
 }
 
 impl Scenario {
-    /// Reads and validates a file, like [`Self::parse`]. If the file cannot be read, the error has no line or key.
+    /// Reads and validates a file, like [`Self::parse`]. If the file cannot be read, the error has no line or
+    /// key.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
         Self::parse(&path.display().to_string(), &read(path)?)
     }

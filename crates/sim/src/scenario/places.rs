@@ -20,7 +20,8 @@ pub struct ZoneSpec {
     /// The clients in this zone, numbered from 1.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub clients: Vec<u32>,
-    /// Overrides `network.between_zones` for messages to the named zones. Also applies in the reverse direction, unless the other zone has its own entry.
+    /// Overrides `network.between_zones` for messages to the named zones. Also applies in the reverse
+    /// direction, unless the other zone has its own entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub latency_to: BTreeMap<String, Latency>,
 }
@@ -50,7 +51,8 @@ impl Sites {
         self.names.get(*self.of_client.get(client)?).map(String::as_str)
     }
 
-    /// Returns the node whose links a client shares. If a fault cuts that node off from another one, it cuts the client off too.
+    /// Returns the node whose links a client shares. If a fault cuts that node off from another one, it cuts
+    /// the client off too.
     pub fn neighbour(&self, client: usize) -> Option<usize> {
         *self.neighbours.get(client)?
     }
@@ -99,7 +101,9 @@ impl Scenario {
         let mut routes = BTreeMap::new();
         for (from, zone) in self.zone.iter().enumerate() {
             for (name, latency) in &zone.latency_to {
-                routes.extend(names.iter().position(|other| other == name).map(|to| ((from, to), latency.clone())));
+                routes.extend(
+                    names.iter().position(|other| other == name).map(|to| ((from, to), latency.clone())),
+                );
             }
         }
         Sites { names, of_node, of_client, founders, neighbours, between_zones, routes }

@@ -13,11 +13,15 @@ use crate::internal::Scenario;
 pub enum PlantedBug {
     /// A bug implemented in the core.
     Core(Flaw),
-    /// Nodes admit all work however long their disk queues are, and respond to each slow replica with a fallback and a hint. After a short stall, that extra work keeps all replicas slow. Cartwheel had this bug in release a55af26b.
+    /// Nodes admit all work however long their disk queues are, and respond to each slow replica with a
+    /// fallback and a hint. After a short stall, that extra work keeps all replicas slow. Cartwheel had this
+    /// bug in release a55af26b.
     OverloadFeedsItself,
-    /// A link sends each message in one piece, so small ones wait behind a large one. Cartwheel had this bug in release 803ff86f.
+    /// A link sends each message in one piece, so small ones wait behind a large one. Cartwheel had this bug
+    /// in release 803ff86f.
     LargeValueBlocksLink,
-    /// A link's queue charges each delta of a large set at the size of the full set, and overflows. Cartwheel had this bug in release 803ff86f.
+    /// A link's queue charges each delta of a large set at the size of the full set, and overflows. Cartwheel
+    /// had this bug in release 803ff86f.
     DeltasFillQueue,
 }
 

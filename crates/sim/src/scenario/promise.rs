@@ -47,7 +47,10 @@ impl Promise {
     /// All invariants, in definition order.
     pub const ALL: &'static [Self] = Self::VARIANTS;
 
-    /// Returns whether this is a protocol invariant of every run. `Merged` applies only to data types, `NoUndo` to single-value buckets, `Expires` to scenarios with expiry, `LinksFlow` to those with connections, and `Deadline` to those without. `JournalTruth` and `CodecTruth` are about formats rather than the protocol.
+    /// Returns whether this is a protocol invariant of every run. `Merged` applies only to data types,
+    /// `NoUndo` to single-value buckets, `Expires` to scenarios with expiry, `LinksFlow` to those with
+    /// connections, and `Deadline` to those without. `JournalTruth` and `CodecTruth` are about formats rather
+    /// than the protocol.
     pub fn is_universal(self) -> bool {
         !matches!(
             self,
@@ -61,7 +64,8 @@ impl Promise {
         )
     }
 
-    /// Returns whether the invariant applies to all keys of a bucket with `policy`. If not, the writes that such a bucket drops are exempt.
+    /// Returns whether the invariant applies to all keys of a bucket with `policy`. If not, the writes that
+    /// such a bucket drops are exempt.
     pub fn applies_under(self, policy: Policy) -> bool {
         let needs_memory = matches!(
             self,
@@ -145,9 +149,7 @@ impl Promise {
             Self::ContextTruth => {
                 "A response tells its client the wrong versions, so the client's next write can replace too much or too little"
             }
-            Self::HintsSuffice => {
-                "Without anti-entropy, a write did not reach all of its replicas"
-            }
+            Self::HintsSuffice => "Without anti-entropy, a write did not reach all of its replicas",
             Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",
             Self::Expires => "A value expired too early or too late, or came back after it had expired",
             Self::LinksFlow => "The link between two nodes delayed or dropped a message unnecessarily",
@@ -161,7 +163,8 @@ impl Promise {
         }
     }
 
-    /// Returns the names of all checks: an oracle for each invariant, two that compare the final state with the writes, and the guarantee and service checkers.
+    /// Returns the names of all checks: an oracle for each invariant, two that compare the final state with
+    /// the writes, and the guarantee and service checkers.
     pub fn oracles() -> BTreeSet<String> {
         let names = Self::VARIANTS.iter().map(ToString::to_string);
         names

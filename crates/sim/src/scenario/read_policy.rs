@@ -20,7 +20,8 @@ pub enum ReadPolicySpec {
     Own(NamedPolicy),
 }
 
-/// Registers `P`, so that scenarios subsequently parsed by this process can select it with `read_policy = "NAME"`.
+/// Registers `P`, so that scenarios subsequently parsed by this process can select it with
+/// `read_policy = "NAME"`.
 ///
 /// # Panics
 ///

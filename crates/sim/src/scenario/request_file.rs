@@ -51,7 +51,8 @@ pub enum RequestKind {
 type Rows = Box<dyn Iterator<Item = Result<ListedRequest, String>> + Send>;
 type Open = dyn Fn() -> Result<Rows, String> + Send + Sync + std::panic::RefUnwindSafe;
 
-/// A request file whose rows have all been validated. It keeps only its keys in memory, and is cheap to clone.
+/// A request file whose rows have all been validated. It keeps only its keys in memory, and is cheap to
+/// clone.
 #[derive(Clone)]
 pub struct RequestFile(Arc<Scanned>);
 
@@ -67,7 +68,8 @@ struct Scanned {
 }
 
 impl RequestFile {
-    /// Reads and validates all rows. `open` must return an iterator from the first row, and is called again for each run. Errors include the file name and line.
+    /// Reads and validates all rows. `open` must return an iterator from the first row, and is called again
+    /// for each run. Errors include the file name and line.
     pub fn scan(
         name: impl Into<String>,
         open: impl Fn() -> Result<Rows, String> + Send + Sync + std::panic::RefUnwindSafe + 'static,

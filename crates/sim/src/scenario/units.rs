@@ -120,7 +120,8 @@ impl Chance {
     /// Probability 0, the default. Testing it consumes no random number.
     pub const NEVER: Self = Self(0);
 
-    /// Converts `probability`, rounding down to a multiple of 2^-53. Returns `None` if it is not between 0 and 1.
+    /// Converts `probability`, rounding down to a multiple of 2^-53. Returns `None` if it is not between 0
+    /// and 1.
     pub fn from_probability(probability: f64) -> Option<Self> {
         // Multiplying by a power of two is exact.
         (0.0..=1.0).contains(&probability).then_some(Self((probability * (1_u64 << 53) as f64) as u64))

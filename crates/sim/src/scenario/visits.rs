@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Span, count, equals};
 
-/// One client's action on one key, which may take several requests. Client, key and node numbers refer to the scenario's workload and cluster. If the client is still busy at that time, the visit starts as soon as it is free.
+/// One client's action on one key, which may take several requests. Client, key and node numbers refer to the
+/// scenario's workload and cluster. If the client is still busy at that time, the visit starts as soon as it
+/// is free.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VisitSpec {
@@ -39,7 +41,8 @@ pub enum VisitAction {
     /// The client reads the key and adds an item to it. In a register, the new value replaces what was read.
     #[default]
     Add,
-    /// The client adds an item without reading the key first, so that the write is concurrent with all others.
+    /// The client adds an item without reading the key first, so that the write is concurrent with all
+    /// others.
     AddBlindly,
     /// The client reads the key and removes an item from it, or adds one if there is none.
     Remove,
@@ -52,7 +55,8 @@ pub enum VisitAction {
 }
 
 impl VisitAction {
-    /// Returns whether the visit reads first. If so, a listed visit needs a `read`; otherwise it needs a `write`.
+    /// Returns whether the visit reads first. If so, a listed visit needs a `read`; otherwise it needs a
+    /// `write`.
     pub fn reads_first(self) -> bool {
         !matches!(self, Self::AddBlindly | Self::Update)
     }
@@ -70,7 +74,8 @@ pub struct RequestSpec {
     /// Whether a majority of the homes must answer, and a get does not accept "not found" as an answer.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub primary: bool,
-    /// If set, the client crashes while waiting for the response to the first attempt, unless that arrives first.
+    /// If set, the client crashes while waiting for the response to the first attempt, unless that arrives
+    /// first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash: Option<CrashSpec>,
 }

@@ -32,9 +32,11 @@ pub struct WorkloadSpec {
     pub delete: Probability,
     /// The probability that a request excludes fallbacks from its quorum (`sloppy` off).
     pub strict: Probability,
-    /// The probability that a majority of the homes must answer (`pr`, `pw`), and a get does not accept "not found" as an answer.
+    /// The probability that a majority of the homes must answer (`pr`, `pw`), and a get does not accept "not
+    /// found" as an answer.
     pub primary: Probability,
-    /// The maximum number of retries for a failed request. Each retry goes to the next node, with the same request ID.
+    /// The maximum number of retries for a failed request. Each retry goes to the next node, with the same
+    /// request ID.
     pub retries: u32,
     /// The probability that a client crashes during a request. It retries with the same ID after restarting.
     pub crash: Probability,
@@ -44,18 +46,22 @@ pub struct WorkloadSpec {
     pub requests: RequestMix,
 }
 
-/// The kind of a workload. `read` is the probability that a visit only reads, and `remove` that it removes something.
+/// The kind of a workload. `read` is the probability that a visit only reads, and `remove` that it removes
+/// something.
 #[allow(missing_docs, reason = "the fields are described above and below")]
 #[derive(Clone, Debug, PartialEq)]
 pub enum KindSpec {
-    /// Shopping carts (section 4.4 of the Dynamo paper). A visit reads the cart, merges its versions by union, adds or
-    /// removes an item, and writes the cart back. With the probability `blind`, it adds an item without reading first.
+    /// Shopping carts (section 4.4 of the Dynamo paper). A visit reads the cart, merges its versions by
+    /// union, adds or removes an item, and writes the cart back. With the probability `blind`, it adds an
+    /// item without reading first.
     Cart { remove: Probability, blind: Probability },
     /// A visit puts a new value without reading first.
     Registers { read: Probability },
-    /// A visit reads the key, takes the union of the increments in all versions, adds one, and writes them back.
+    /// A visit reads the key, takes the union of the increments in all versions, adds one, and writes them
+    /// back.
     Counters { read: Probability },
-    /// A visit either updates a value without reading first, with a request that counts once even if retried, or reads the value and removes something from it using the context.
+    /// A visit either updates a value without reading first, with a request that counts once even if retried,
+    /// or reads the value and removes something from it using the context.
     DataTypes { of: TypeSpec, read: Probability, remove: Probability },
     /// One of the core workloads of YCSB. A scan reads at most `scan_max` keys.
     Ycsb { mix: Mix, scan_max: u32 },
@@ -85,19 +91,22 @@ pub enum Mix {
     C,
     /// 95 % reads, mostly of new keys, and 5 % inserts.
     D,
-    /// 95 % scans, 5 % inserts. Cartwheel has no scans, so a scan consists of several gets of consecutive keys.
+    /// 95 % scans, 5 % inserts. Cartwheel has no scans, so a scan consists of several gets of consecutive
+    /// keys.
     E,
     /// 50 % reads, 50 % read-modify-writes.
     F,
 }
 
-/// How visits arrive. A scenario file sets either `think` for a closed loop or `rate` for an open loop, but not both.
+/// How visits arrive. A scenario file sets either `think` for a closed loop or `rate` for an open loop, but
+/// not both.
 #[allow(missing_docs, reason = "the fields are described below")]
 #[derive(Clone, Debug, PartialEq)]
 pub enum ArrivalSpec {
     /// A closed loop: each client pauses after each visit.
     Closed { think: Latency },
-    /// An open loop: `rate` visits per second arrive across all clients, even if earlier ones are still running.
+    /// An open loop: `rate` visits per second arrive across all clients, even if earlier ones are still
+    /// running.
     Open { rate: f64 },
 }
 
@@ -108,13 +117,14 @@ pub enum ArrivalSpec {
 pub enum PopularitySpec {
     /// All keys are equally likely.
     Uniform,
-    /// Zipf's law: the i-th most popular key is 1 / i^theta times as popular as the first one. The order of the keys
-    /// depends on the seed. With a `theta` of 0 all keys are equally popular. YCSB uses 0.99.
+    /// Zipf's law: the i-th most popular key is 1 / i^theta times as popular as the first one. The order of
+    /// the keys depends on the seed. With a `theta` of 0 all keys are equally popular. YCSB uses 0.99.
     Zipfian {
         #[serde(default = "PopularitySpec::default_theta")]
         theta: f64,
     },
-    /// The first keys get most of the visits. `keys` is their fraction of all keys, and `operations` their fraction of the visits.
+    /// The first keys get most of the visits. `keys` is their fraction of all keys, and `operations` their
+    /// fraction of the visits.
     Hotspot { keys: Probability, operations: Probability },
     /// Like `zipfian`, but newer keys are more popular. The most recently inserted key ranks first.
     Latest {

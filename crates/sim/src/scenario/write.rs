@@ -20,7 +20,8 @@ impl Scenario {
     }
 
     pub(super) fn text(&self, defaults: &Table) -> String {
-        // A `Table` cannot hold integers of 2^63 or more, so write the seed separately, and cap the limits, which no run reaches anyway.
+        // A `Table` cannot hold integers of 2^63 or more, so write the seed separately, and cap the limits,
+        // which no run reaches anyway.
         let mut scenario = Self { seed: None, ..self.clone() };
         let cluster = &mut scenario.cluster;
         let expect = &mut scenario.expect;

@@ -1,10 +1,15 @@
 //! Coverage-guided fuzzing: a corpus of scenarios that reached something new, which the campaign mutates.
 //!
-//! A run's scenario is kept if the run is the first to reach a [`Mark`]. From then on, half of the seeds on average run a mutant of a kept scenario. Scenarios with the states that the fewest runs have reached are picked most often.
+//! A run's scenario is kept if the run is the first to reach a [`Mark`]. From then on, half of the seeds on
+//! average run a mutant of a kept scenario. Scenarios with the states that the fewest runs have reached are
+//! picked most often.
 //!
-//! A kept scenario still generates its visits and random faults, so each mutant gets new ones. That is more useful than repeating the timing of one run, because a rare state is usually common in the scenario that reached it.
+//! A kept scenario still generates its visits and random faults, so each mutant gets new ones. That is more
+//! useful than repeating the timing of one run, because a rare state is usually common in the scenario that
+//! reached it.
 //!
-//! The campaign works in generations. The scenario for a seed depends only on the seeds of earlier generations.
+//! The campaign works in generations. The scenario for a seed depends only on the seeds of earlier
+//! generations.
 
 mod mutate;
 
@@ -41,7 +46,8 @@ pub struct Corpus {
 /// A unit of coverage: something that a run can reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mark {
-    /// A protocol counter reached 2 to this power. Fault counters are excluded, because mutants can raise them at will.
+    /// A protocol counter reached 2 to this power. Fault counters are excluded, because mutants can raise
+    /// them at will.
     Count(Counter, u32),
     /// A node reached this protocol state in this situation.
     State(State, Situation),
@@ -84,7 +90,8 @@ impl Mark {
 }
 
 impl Corpus {
-    /// Loads the scenarios that an earlier campaign saved in `dir`. If the directory does not exist, the corpus is empty. Damaged files are [skipped](Self::skipped).
+    /// Loads the scenarios that an earlier campaign saved in `dir`. If the directory does not exist, the
+    /// corpus is empty. Damaged files are [skipped](Self::skipped).
     pub fn load(dir: &Path) -> Result<Self, String> {
         Self::load_with(dir, |file| {
             let scenario = Scenario::load(file).map_err(|error| error.to_string())?;
@@ -151,7 +158,8 @@ impl Corpus {
         let is_one_run = !base.visit.is_empty();
         let is_meant_to_exceed = fresh.name != swarm::NAME && !fresh.is_within_budget();
         let may_move_faults = base.is_within_budget() || is_meant_to_exceed;
-        // The swarm exceeds the fault budget only where the timing makes that safe, such as a loss after a join has finished.
+        // The swarm exceeds the fault budget only where the timing makes that safe, such as a loss after a
+        // join has finished.
         let is_safe_as_it_is = fresh.name == swarm::NAME && !is_one_run;
         let mut mutant = if may_move_faults && (base.nemesis.is_none() || stream.below(4) == 0) {
             let donor = &self.kept[stream.index(self.kept.len())].scenario;
@@ -176,7 +184,8 @@ impl Corpus {
         mutant.into_variant().with_bug(fresh.bug())
     }
 
-    /// Ends a generation by keeping the scenarios whose runs reached something new. The runs must be in seed order.
+    /// Ends a generation by keeping the scenarios whose runs reached something new. The runs must be in seed
+    /// order.
     pub fn learn(&mut self, runs: impl IntoIterator<Item = (Scenario, Report)>) {
         for (scenario, report) in runs {
             self.keep(scenario, report, true);

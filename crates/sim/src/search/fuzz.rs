@@ -29,14 +29,16 @@ pub struct Campaign {
     pub judgement: Judgement,
     /// The reports of the runs that failed an expectation, ordered by seed.
     pub failures: Vec<Report>,
-    /// The scenarios of the failing runs that were mutants, by seed. The seed alone is not enough to reproduce these runs.
+    /// The scenarios of the failing runs that were mutants, by seed. The seed alone is not enough to
+    /// reproduce these runs.
     pub mutants: BTreeMap<u64, Scenario>,
 }
 
 /// What a campaign does when a seed fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailurePolicy {
-    /// Stop, and report only the first failing seed. All seeds before it are run, so that seed does not depend on the number of threads.
+    /// Stop, and report only the first failing seed. All seeds before it are run, so that seed does not
+    /// depend on the number of threads.
     Stop,
     /// Continue, and keep the report of every failing run.
     KeepGoing,
@@ -68,9 +70,11 @@ impl Shard {
     }
 }
 
-/// Calls `run` for each of `seeds` on `threads` threads. If `run` returns `None`, the campaign stops and that seed does not count.
+/// Calls `run` for each of `seeds` on `threads` threads. If `run` returns `None`, the campaign stops and that
+/// seed does not count.
 ///
-/// `progress` receives the report of each run and returns whether to continue. Which seeds fail does not depend on the number of threads.
+/// `progress` receives the report of each run and returns whether to continue. Which seeds fail does not
+/// depend on the number of threads.
 pub fn fuzz(
     seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
@@ -106,7 +110,8 @@ pub fn fuzz(
     let mut campaign = campaign.into_inner().expect("no thread has panicked with the lock");
     campaign.failures.sort_by_key(|report| report.seed);
     if on_failure == FailurePolicy::Stop {
-        // All seeds below the first failing one were run. Which later ones ran depends on thread timing, so drop them.
+        // All seeds below the first failing one were run. Which later ones ran depends on thread timing, so
+        // drop them.
         campaign.failures.truncate(1);
     }
     campaign
@@ -114,7 +119,9 @@ pub fn fuzz(
 
 /// Like [`fuzz`], but guided by coverage.
 ///
-/// The seeds run in generations. For each seed, `corpus` provides either a new scenario from `fresh` or a mutant of an earlier one. After each generation, the corpus keeps the scenarios that reached something new.
+/// The seeds run in generations. For each seed, `corpus` provides either a new scenario from `fresh` or a
+/// mutant of an earlier one. After each generation, the corpus keeps the scenarios that reached something
+/// new.
 pub fn fuzz_with_corpus(
     mut seeds: impl Iterator<Item = u64>,
     threads: usize,
@@ -168,7 +175,8 @@ impl Campaign {
         Counter::ALL.iter().copied().filter(|counter| !self.happened.contains_key(counter))
     }
 
-    /// Returns whether the campaign proves nothing even though no seed failed, because it ran no seeds or its clients made no requests.
+    /// Returns whether the campaign proves nothing even though no seed failed, because it ran no seeds or its
+    /// clients made no requests.
     pub fn has_checked_nothing(&self) -> bool {
         self.failures.is_empty() && self.judgement.guarantees.values().all(|ruling| ruling.cases() == 0)
     }

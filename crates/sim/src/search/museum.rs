@@ -1,4 +1,6 @@
-//! The museum: planted bugs, which only tests enable, modelled on real bugs in similar systems. Each has a scenario that passes without the bug and fails with it. The general swarm, which is not tuned to any bug, must find it too.
+//! The museum: planted bugs, which only tests enable, modelled on real bugs in similar systems. Each has a
+//! scenario that passes without the bug and fails with it. The general swarm, which is not tuned to any bug,
+//! must find it too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -46,7 +48,8 @@ pub struct SearchResult {
 }
 
 impl Scenario {
-    /// Runs a planted bug's scenario with and without the bug. Returns `None` if the scenario specifies no planted bug.
+    /// Runs a planted bug's scenario with and without the bug. Returns `None` if the scenario specifies no
+    /// planted bug.
     pub fn show_planted_bug(&self) -> Option<PlantedBugResult> {
         let museum = self.museum.as_ref()?;
         let bug: PlantedBug = museum.flaw.parse().ok()?;
@@ -67,7 +70,8 @@ pub fn find(flaw: Flaw, seeds_max: u64, threads: usize, progress: impl Fn() + Sy
     find_bug(PlantedBug::Core(flaw), seeds_max, threads, progress)
 }
 
-/// Searches for the planted `bug` with the general swarm, using the seeds `0..seeds_max`. A failing seed counts only if it passes without the bug. The result does not depend on the number of threads.
+/// Searches for the planted `bug` with the general swarm, using the seeds `0..seeds_max`. A failing seed
+/// counts only if it passes without the bug. The result does not depend on the number of threads.
 pub fn find_bug(
     bug: PlantedBug,
     seeds_max: u64,

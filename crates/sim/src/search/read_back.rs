@@ -5,7 +5,9 @@ use crate::internal::Scenario;
 use crate::internal::shrink::Symptom;
 
 impl Scenario {
-    /// Parses and runs `text`, which was saved from the run of this scenario that produced `report`. The run uses this scenario's planted bug and custom read policy, which files do not contain. The error describes what differs.
+    /// Parses and runs `text`, which was saved from the run of this scenario that produced `report`. The run
+    /// uses this scenario's planted bug and custom read policy, which files do not contain. The error
+    /// describes what differs.
     pub fn check_copy(&self, text: &str, report: &Report) -> Result<(), String> {
         let mut copy = Self::parse("its text", text).map_err(|error| error.to_string())?.with_bug(self.bug());
         copy.custom_read_policy = self.custom_read_policy;

@@ -1,10 +1,18 @@
 //! Shrinking: reducing a failing run to the smallest scenario that fails in the same way.
 //!
-//! First, the run is expanded into an explicit scenario ([`Scenario::run_and_spell_out`]) that lists all visits and faults. The remaining random numbers depend only on their own event, so removing one visit does not change those of the others.
+//! First, the run is expanded into an explicit scenario ([`Scenario::run_and_spell_out`]) that lists all
+//! visits and faults. The remaining random numbers depend only on their own event, so removing one visit does
+//! not change those of the others.
 //!
-//! Then the steps in `shrink/steps.rs` try to remove or simplify everything, largest parts first, until no step succeeds. A smaller candidate replaces the scenario only if it fails like the original run, has the same kind of cause, and stays within the fault budget. N, R and W never change. If the scenario has a planted bug, the candidate must also pass without the bug.
+//! Then the steps in `shrink/steps.rs` try to remove or simplify everything, largest parts first, until no
+//! step succeeds. A smaller candidate replaces the scenario only if it fails like the original run, has the
+//! same kind of cause, and stays within the fault budget. N, R and W never change. If the scenario has a
+//! planted bug, the candidate must also pass without the bug.
 //!
-//! Some failures depend on a coincidence that any change to the ring or the timing destroys. Such candidates are run with more and more seeds while the scenario is still too large for a person to read. The number of seeds is limited by a budget of simulated events, so small candidates get many seeds and the result does not depend on the machine.
+//! Some failures depend on a coincidence that any change to the ring or the timing destroys. Such candidates
+//! are run with more and more seeds while the scenario is still too large for a person to read. The number of
+//! seeds is limited by a budget of simulated events, so small candidates get many seeds and the result does
+//! not depend on the machine.
 
 mod aimed;
 pub mod application;
@@ -37,7 +45,9 @@ pub struct ShrunkRun {
 }
 
 impl Scenario {
-    /// Shrinks a scenario that fails with `seed`, until nothing more can be removed or `may_continue` returns `false`. Returns the smallest run found, or `None` if the run has no [`Failure`] or uses the leader-based design.
+    /// Shrinks a scenario that fails with `seed`, until nothing more can be removed or `may_continue` returns
+    /// `false`. Returns the smallest run found, or `None` if the run has no [`Failure`] or uses the
+    /// leader-based design.
     pub fn shrink_failure(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrunkRun> {
         if self.has_leader() {
             return None;
@@ -77,7 +87,8 @@ impl Scenario {
     }
 }
 
-/// Adapts the expectations for shrinking. A smaller run need not reach the minimums, and one stale or failed request is enough to show why there are too many.
+/// Adapts the expectations for shrinking. A smaller run need not reach the minimums, and one stale or failed
+/// request is enough to show why there are too many.
 fn expectations_of_smaller_runs(expect: &ExpectSpec, failure: Failure) -> ExpectSpec {
     ExpectSpec {
         happened: BTreeMap::new(),
@@ -89,10 +100,12 @@ fn expectations_of_smaller_runs(expect: &ExpectSpec, failure: Failure) -> Expect
     }
 }
 
-/// A function that runs a candidate with a seed, and returns whether it fails like the original run, along with its report.
+/// A function that runs a candidate with a seed, and returns whether it fails like the original run, along
+/// with its report.
 pub type Trial<'a> = &'a mut dyn FnMut(&Scenario, u64) -> (bool, Report);
 
-/// The event budget for the runs of one candidate at the lowest effort level. No more seeds are tried once it is used up.
+/// The event budget for the runs of one candidate at the lowest effort level. No more seeds are tried once it
+/// is used up.
 const EVENTS_MAX: u64 = 25_000;
 
 /// The maximum number of seeds for one candidate at the lowest effort level.
@@ -205,7 +218,8 @@ impl<'a> Search<'a> {
         self.try_seeds(candidate, 2, Some(self.effort + 2))
     }
 
-    /// Tries `candidate` with at least `seeds_min` seeds, and with more up to the limits of `effort`, if given. If a run fails in the same way, makes `candidate` the best scenario and returns `true`.
+    /// Tries `candidate` with at least `seeds_min` seeds, and with more up to the limits of `effort`, if
+    /// given. If a run fails in the same way, makes `candidate` the best scenario and returns `true`.
     fn try_seeds(&mut self, candidate: &Scenario, seeds_min: u64, effort: Option<u32>) -> bool {
         let mut candidate = candidate.clone();
         candidate.forget_removed_visits();
@@ -234,7 +248,8 @@ impl<'a> Search<'a> {
         false
     }
 
-    /// Returns whether the run still fails when it has as much time to converge as the original run. Even a healthy cluster needs some time.
+    /// Returns whether the run still fails when it has as much time to converge as the original run. Even a
+    /// healthy cluster needs some time.
     fn fails_with_enough_time(&mut self, candidate: &Scenario, seed: u64) -> bool {
         if candidate.settle >= self.settle {
             return true;

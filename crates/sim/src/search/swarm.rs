@@ -1,6 +1,9 @@
-//! The general swarm: a generator that gives each seed its own cluster, network, workload and faults, so that rare combinations get tested too. This is *swarm testing*: random subsets of the faults find more bugs than all faults together.
+//! The general swarm: a generator that gives each seed its own cluster, network, workload and faults, so that
+//! rare combinations get tested too. This is *swarm testing*: random subsets of the faults find more bugs
+//! than all faults together.
 //!
-//! Each module generates one aspect of the scenario. A new generator must use its own random stream (`Streams::of_swarm_subject`), so that it does not change the numbers of any other, wherever it is called.
+//! Each module generates one aspect of the scenario. A new generator must use its own random stream
+//! (`Streams::of_swarm_subject`), so that it does not change the numbers of any other, wherever it is called.
 
 mod buckets;
 mod cluster;
@@ -42,14 +45,16 @@ pub fn scenario(seed: u64) -> Scenario {
     with_long_or_large_key(seed, draw(seed, None))
 }
 
-/// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no deletes and no single-value buckets.
+/// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no deletes and no
+/// single-value buckets.
 pub fn data_types(seed: u64) -> Scenario {
     let mut scenario = with_long_or_large_key(seed, draw(seed, Some(DATA_TYPES[(seed % 3) as usize])));
     scenario.name = "data-types-swarm".into();
     scenario
 }
 
-/// Returns the scenario for `seed` with sets or maps whose elements are long enough to make the values [large](cartwheel_core::datatype::DataType::is_large).
+/// Returns the scenario for `seed` with sets or maps whose elements are long enough to make the values
+/// [large](cartwheel_core::datatype::DataType::is_large).
 pub fn large_data_types(seed: u64) -> Scenario {
     let mut scenario = draw(seed, Some(DATA_TYPES[1 + (seed % 2) as usize]));
     large_values::draw(&mut Streams::new(seed).of_swarm_subject(14), &mut scenario);

@@ -5,7 +5,8 @@ use crate::explanation::report::Report;
 use crate::internal::Scenario;
 use crate::internal::shrink::Failure;
 
-/// The check that a run fails, and the kind of its cause. Runs of the same kind may differ in their nodes, keys and times.
+/// The check that a run fails, and the kind of its cause. Runs of the same kind may differ in their nodes,
+/// keys and times.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailureKind {
     failure: Option<Failure>,
@@ -14,7 +15,8 @@ pub struct FailureKind {
 }
 
 impl FailureKind {
-    /// Returns the kind without its cause, which needs no additional run. `report` must have an unmet expectation.
+    /// Returns the kind without its cause, which needs no additional run. `report` must have an unmet
+    /// expectation.
     pub fn of_check(report: &Report) -> Self {
         let failure = Failure::of(report);
         let missed = || {
@@ -28,7 +30,8 @@ impl FailureKind {
         Self { failure, check, mechanism: None }
     }
 
-    /// Returns the kind with its cause. If the failure can have a cause, this repeats the run of `scenario` that produced `report`.
+    /// Returns the kind with its cause. If the failure can have a cause, this repeats the run of `scenario`
+    /// that produced `report`.
     pub fn of_run(scenario: &Scenario, report: &Report) -> Self {
         let kind = Self::of_check(report);
         // Leader-based runs produce no recording.

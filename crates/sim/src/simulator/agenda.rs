@@ -25,16 +25,21 @@ use crate::node_index::NodeIndex;
 /// - `Synced` makes durable the updates applied before the sync started, unless the sync fails.
 /// - `Timer` and `Link` only mean that something may be due.
 /// - A `Response` without a result means that the connection broke.
-/// - `Visit` starts nothing after the fault phase. `BeginListing` recurs until then, rotating through the nodes.
-/// - `ClientCrash` has no effect once the response has arrived. On `ClientRestart`, the client retries its request.
-/// - `Fault` holds an index into the scenario's list. `NemesisFault` generates a fault and schedules the next one.
+/// - `Visit` starts nothing after the fault phase. `BeginListing` recurs until then, rotating through the
+///   nodes.
+/// - `ClientCrash` has no effect once the response has arrived. On `ClientRestart`, the client retries its
+///   request.
+/// - `Fault` holds an index into the scenario's list. `NemesisFault` generates a fault and schedules the next
+///   one.
 /// - `CoincidingFault` generates a fault for a node that has just entered a rare state, or for its peer.
-/// - `PartOfFault` is a recurrence of a fault, or a fault whose trigger has fired. `CheckHealing` polls for one such trigger.
+/// - `PartOfFault` is a recurrence of a fault, or a fault whose trigger has fired. `CheckHealing` polls for
+///   one such trigger.
 /// - No fault starts after `AllFaultsEnd`.
 /// - `CopyDisks` takes snapshots for faults that later restore a stale disk.
 /// - `StartOver` restarts a node on an empty disk after it has detected that its disk is stale.
 /// - `Copy` belongs to a second process, which runs on a copy of the disk of node `of`.
-/// - `MembershipTask`, `SettingTask` and `PlanTask` are an operator's next attempt to change members, properties or N.
+/// - `MembershipTask`, `SettingTask` and `PlanTask` are an operator's next attempt to change members,
+///   properties or N.
 #[derive(Debug)]
 pub(crate) enum Event {
     Deliver { from: NodeIndex, to: NodeIndex, traffic: Traffic, message: Message },

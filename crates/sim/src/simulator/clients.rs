@@ -111,7 +111,8 @@ impl Simulator<'_> {
         }
     }
 
-    /// Sends the response to `call`. `None` breaks the connection instead, which also takes time to reach the client.
+    /// Sends the response to `call`. `None` breaks the connection instead, which also takes time to reach the
+    /// client.
     pub fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
         self.meter.features.on_response(call, matches!(result, Some(Ok(_))));
         if self.ledger.awaits(call) {
@@ -172,7 +173,9 @@ impl Simulator<'_> {
         self.respond(call, None);
     }
 
-    /// Drops a message between a client and a node. The client does not notice, and waits for its attempt to time out. If that timeout is long, it fails one default timeout after all faults have ended, like a connection whose packets were lost.
+    /// Drops a message between a client and a node. The client does not notice, and waits for its attempt to
+    /// time out. If that timeout is long, it fails one default timeout after all faults have ended, like a
+    /// connection whose packets were lost.
     fn lose_client_message(&mut self, call: CallId, expires_ns: u64) {
         self.record(|recorder, _| recorder.record_lost_client_message(call));
         self.meter.count(Counter::ClientMessagesLost);
@@ -201,7 +204,8 @@ impl Simulator<'_> {
         self.checkpoints.note_abandoned_attempt(timeout_ns);
     }
 
-    /// Times out an attempt, unless the client has received the response. The node may still execute the request, but the client ignores the response.
+    /// Times out an attempt, unless the client has received the response. The node may still execute the
+    /// request, but the client ignores the response.
     pub fn expire_call(&mut self, call: CallId) {
         if self.host.is_some() {
             let Some(running) = self.calls.remove(call) else { return };
@@ -248,7 +252,8 @@ impl Simulator<'_> {
         }
     }
 
-    /// Starts the next listing of the final round, if none is running. Returns whether the final round is complete.
+    /// Starts the next listing of the final round, if none is running. Returns whether the final round is
+    /// complete.
     pub fn finish_listings(&mut self) -> bool {
         if self.scenario.listing.is_none() {
             return true;

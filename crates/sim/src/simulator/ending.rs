@@ -1,6 +1,9 @@
-//! The end of a run. Once the faults have ended, the cluster must converge: no work is pending, and the replicas agree. In the rest phase that follows, the nodes must find nothing to repair.
+//! The end of a run. Once the faults have ended, the cluster must converge: no work is pending, and the
+//! replicas agree. In the rest phase that follows, the nodes must find nothing to repair.
 //!
-//! The rest phase starts with the final reads. After those, the simulator keeps reading keys itself, without a client. In scenarios without anti-entropy it also does so before convergence, because only read repair can make the homes agree.
+//! The rest phase starts with the final reads. After those, the simulator keeps reading keys itself, without
+//! a client. In scenarios without anti-entropy it also does so before convergence, because only read repair
+//! can make the homes agree.
 
 pub(crate) mod final_reads;
 mod pace;
@@ -26,13 +29,16 @@ use crate::node_index::NodeIndex;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The extra delay after a check that finds only storage requests pending. Nodes scan their disks at fixed intervals, for example for old tombstones, and every check could otherwise coincide with a scan.
+/// The extra delay after a check that finds only storage requests pending. Nodes scan their disks at fixed
+/// intervals, for example for old tombstones, and every check could otherwise coincide with a scan.
 const CHECK_SHIFT: Duration = Duration::from_micros(1_700);
 
-/// The number of checks over which the simulator tries to read all keys, when only read repair can make the homes converge.
+/// The number of checks over which the simulator tries to read all keys, when only read repair can make the
+/// homes converge.
 const CHECKS_PER_PASS: u64 = 10;
 
-/// How long nodes may keep finding work after convergence and the last final read, not counting the rest period itself.
+/// How long nodes may keep finding work after convergence and the last final read, not counting the rest
+/// period itself.
 const ACTIVITY_NS_MAX: u64 = 60_000_000_000;
 
 #[derive(Debug, Default)]
@@ -55,7 +61,8 @@ impl RestPhase {
         self.began_ns.is_some()
     }
 
-    /// Returns whether the simulator has started reading keys. Clients have stopped by then, so all later gets are its own.
+    /// Returns whether the simulator has started reading keys. Clients have stopped by then, so all later
+    /// gets are its own.
     pub fn has_read_keys(&self) -> bool {
         self.reads > 0
     }
@@ -132,15 +139,17 @@ impl Simulator<'_> {
         self.continue_rest();
     }
 
-    /// Reads some keys, and ends the run once the final reads are done and the cluster has been idle long enough, or at the time limit.
+    /// Reads some keys, and ends the run once the final reads are done and the cluster has been idle long
+    /// enough, or at the time limit.
     fn continue_rest(&mut self) {
         let rest_ns = if self.scenario.cluster.converges() { self.scenario.rest.ns() } else { 0 };
         // The run must not end while members are still gossiping a new cluster state.
         let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.nodes.cluster_states_agree());
         let since_ns = self.rest.began_ns.unwrap_or(0).max(self.rest.final_reads.last_ns);
         let is_overdue = self.agenda.now() > since_ns + rest_ns + ACTIVITY_NS_MAX;
-        // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped one. With it, a
-        // final read may have dropped a sibling under last-write-wins, and only on the first `n_val` homes.
+        // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped
+        // one. With it, a final read may have dropped a sibling under last-write-wins, and only on the first
+        // `n_val` homes.
         if may_end && !self.homes_agree() {
             if !self.scenario.cluster.anti_entropy {
                 self.read_keys(CHECKS_PER_PASS);
@@ -159,7 +168,8 @@ impl Simulator<'_> {
         }
     }
 
-    /// Reads `1 / checks` of the keys. Each key is always read through the same node, like a client that knows only one node.
+    /// Reads `1 / checks` of the keys. Each key is always read through the same node, like a client that
+    /// knows only one node.
     fn read_keys(&mut self, checks: u64) {
         let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
         let count = (self.clients.keys().len() as u64).div_ceil(checks).min(allowance as u64);
@@ -251,7 +261,10 @@ impl Simulator<'_> {
             judgement,
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
-            oracles: Promise::ALL.iter().map(|promise| (promise.to_string(), findings.ruling(*promise))).collect(),
+            oracles: Promise::ALL
+                .iter()
+                .map(|promise| (promise.to_string(), findings.ruling(*promise)))
+                .collect(),
             scenario: self.scenario.name.clone(),
             seed,
             flaw: self.bug.map(|bug| bug.to_string()),

@@ -123,7 +123,8 @@ impl Faults {
         (pause_ns, fault.map(|fault| (origin, fault)))
     }
 
-    /// Lets the nemesis decide whether to inject a fault that coincides with a state that `node` has just entered.
+    /// Lets the nemesis decide whether to inject a fault that coincides with a state that `node` has just
+    /// entered.
     pub fn on_beginning(
         &mut self,
         agenda: &mut Agenda,

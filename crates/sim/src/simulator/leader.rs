@@ -1,8 +1,12 @@
 //! A simulated leader-based store, as a baseline for Cartwheel's leaderless design.
 //!
-//! The homes of a key form a group, which replicates a log with Multi-Paxos (`omnipaxos`). As in the leaderless design, a client can send its request to any node. That node acts as its router: it forwards the request to the leader, which responds once a majority has synced the entry.
+//! The homes of a key form a group, which replicates a log with Multi-Paxos (`omnipaxos`). As in the
+//! leaderless design, a client can send its request to any node. That node acts as its router: it forwards
+//! the request to the leader, which responds once a majority has synced the entry.
 //!
-//! The oracles for Cartwheel's core assume dots and hints, so this design has a separate event loop. It shares the clients, the network, the faults and the linearizability check, so that a seed produces the same visits and faults in both designs.
+//! The oracles for Cartwheel's core assume dots and hints, so this design has a separate event loop. It
+//! shares the clients, the network, the faults and the linearizability check, so that a seed produces the
+//! same visits and faults in both designs.
 
 mod clients;
 mod faults;
@@ -53,7 +57,8 @@ pub(super) fn simulate<'a>(scenario: &'a Scenario, seed: u64, observers: Observe
     run.finish(seed)
 }
 
-/// A scheduled event. `Node` is ignored if the node has restarted since, and `Response` and `ClientCrash` if their call has ended.
+/// A scheduled event. `Node` is ignored if the node has restarted since, and `Response` and `ClientCrash` if
+/// their call has ended.
 #[derive(Debug)]
 enum Event {
     Node { node: NodeIndex, start: u32, input: NodeInput },
@@ -183,7 +188,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Once the clients have stopped, each leader appends a final entry. A replica that has applied it has all earlier ones.
+    /// Once the clients have stopped, each leader appends a final entry. A replica that has applied it has
+    /// all earlier ones.
     fn check_convergence(&mut self) {
         self.schedule(CHECK_INTERVAL_NS, Event::CheckConvergence);
         if !self.clients.is_quiet() {
@@ -204,7 +210,10 @@ impl<'a> Run<'a> {
     fn open_groups(&self) -> impl Iterator<Item = usize> {
         (0..self.groups.len()).filter(|group| {
             let replica = |home: &NodeIndex| self.nodes[home.position()].replicas.get(group);
-            !self.groups[*group].homes.iter().all(|home| replica(home).is_some_and(|replica| replica.store.is_sealed))
+            !self.groups[*group]
+                .homes
+                .iter()
+                .all(|home| replica(home).is_some_and(|replica| replica.store.is_sealed))
         })
     }
 

@@ -1,6 +1,9 @@
-//! The *ledger*: a few keys outside the workload that receive every kind of request, on every kind of value. Their owners write numbered entries, delete them, export them and import them again. Some exports come from another cluster.
+//! The *ledger*: a few keys outside the workload that receive every kind of request, on every kind of value.
+//! Their owners write numbered entries, delete them, export them and import them again. Some exports come
+//! from another cluster.
 //!
-//! An import brings back old dots, which the workload's ground truth cannot express. Each key therefore has a single owner that runs one task at a time, and `oracle/ledger.rs` checks only the entries.
+//! An import brings back old dots, which the workload's ground truth cannot express. Each key therefore has a
+//! single owner that runs one task at a time, and `oracle/ledger.rs` checks only the entries.
 
 pub(crate) mod entries;
 
@@ -299,7 +302,8 @@ impl Simulator<'_> {
         );
     }
 
-    /// Handles the result of a write. It is retried once with the same request ID if it failed, and sometimes also on success, as if the response had been lost.
+    /// Handles the result of a write. It is retried once with the same request ID if it failed, and sometimes
+    /// also on success, as if the response had been lost.
     fn end_ledger_write(
         &mut self,
         index: usize,

@@ -1,4 +1,5 @@
-//! A hash map that hides its iteration order, so that the order cannot influence a run. Oracles only need lookups.
+//! A hash map that hides its iteration order, so that the order cannot influence a run. Oracles only need
+//! lookups.
 //!
 //! The hasher is not randomly seeded, so performance is also the same in every run.
 
@@ -43,7 +44,8 @@ impl<K: std::hash::Hash + Eq, V> Lookup<K, V> {
         self.0.clear();
     }
 
-    /// Removes the entries for which `keep` returns `false`. The order is arbitrary, so `keep` must depend only on its arguments.
+    /// Removes the entries for which `keep` returns `false`. The order is arbitrary, so `keep` must depend
+    /// only on its arguments.
     pub fn retain(&mut self, keep: impl FnMut(&K, &mut V) -> bool) {
         self.0.retain(keep);
     }

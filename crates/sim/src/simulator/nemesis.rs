@@ -76,7 +76,8 @@ impl Nemesis {
         }
     }
 
-    /// Adapts the limits to `scenario`, whose buckets can have fewer than N replicas, and whose listed faults use up part of the budget.
+    /// Adapts the limits to `scenario`, whose buckets can have fewer than N replicas, and whose listed faults
+    /// use up part of the budget.
     #[must_use]
     pub fn against(mut self, scenario: &Scenario) -> Self {
         self.budget = Budget::left_by(scenario);
@@ -94,7 +95,8 @@ impl Nemesis {
 
     /// Generates a fault that starts now, or returns `None` if the budget does not allow it.
     ///
-    /// `up` lists the running nodes, numbered from 1. `down` is the number of nodes that are down but will come back.
+    /// `up` lists the running nodes, numbered from 1. `down` is the number of nodes that are down but will
+    /// come back.
     pub fn strike(&mut self, up: &[u32], down: usize) -> Option<Fault> {
         self.draw(up, down).1.ok()
     }
@@ -263,7 +265,8 @@ impl Nemesis {
         self.stream.below(u64::from(self.keys)) as u32
     }
 
-    /// Returns a property change at `node`. It is often paired with an almost simultaneous one at another node.
+    /// Returns a property change at `node`. It is often paired with an almost simultaneous one at another
+    /// node.
     fn props(&mut self, node: u32) -> Fault {
         let node_confirms = Some(self.stream.between(0, u64::from(self.node_confirms_max)) as u8);
         let at = Span::default();

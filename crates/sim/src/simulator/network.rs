@@ -1,4 +1,5 @@
-//! The simulated network: directed links between nodes, with latency, loss, duplication, reordering and faults.
+//! The simulated network: directed links between nodes, with latency, loss, duplication, reordering and
+//! faults.
 
 mod link_faults;
 pub(crate) mod message_role;
@@ -23,7 +24,8 @@ use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
 use crate::simulator::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 use crate::simulator::streams::Streams;
 
-/// All links between nodes. Each message has its own latency, so a link can reorder messages unless the scenario sets `network.ordered`.
+/// All links between nodes. Each message has its own latency, so a link can reorder messages unless the
+/// scenario sets `network.ordered`.
 #[derive(Debug)]
 pub struct Network {
     spec: NetworkSpec,
@@ -44,7 +46,8 @@ pub struct Network {
     reconnected_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
     /// The links whose connections have not recovered from a fault yet.
     disrupted: BTreeSet<(NodeIndex, NodeIndex)>,
-    /// Until when each link is blocked by a late segment, which delays all later ones even after its fault has ended.
+    /// Until when each link is blocked by a late segment, which delays all later ones even after its fault
+    /// has ended.
     delayed_until_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
     /// The probability that a write breaks its connection.
     reset: Probability,
@@ -128,7 +131,8 @@ impl Network {
         network
     }
 
-    /// Sends a message, and returns the delay of each copy that arrives, in nanoseconds. A lost message has no copies.
+    /// Sends a message, and returns the delay of each copy that arrives, in nanoseconds. A lost message has
+    /// no copies.
     pub fn send(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), message: &Message) -> Delays {
         let seed = self.seed(now_ns, (from, to), message);
         let is_of_request = matches!(message, Message::Replica(_) | Message::Forward(_));
@@ -137,7 +141,8 @@ impl Network {
         })
     }
 
-    /// Like [`Self::send`], for a message that does not belong to the core. Its kind and subject determine its random numbers.
+    /// Like [`Self::send`], for a message that does not belong to the core. Its kind and subject determine
+    /// its random numbers.
     pub fn send_sized(
         &mut self,
         now_ns: u64,
@@ -228,7 +233,8 @@ impl Network {
             .map(|link| self.faults.get(&link).is_some_and(|faults| faults.contains(&LinkFault::Cut)))
     }
 
-    /// Queues a message on a link with limited bandwidth. Returns the time until it is transmitted, in nanoseconds.
+    /// Queues a message on a link with limited bandwidth. Returns the time until it is transmitted, in
+    /// nanoseconds.
     fn transmit(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), bytes: u64) -> u64 {
         let free_at_ns = &mut self.free_at_ns[from.position() * self.nodes + to.position()];
         let transmission_ns = bytes.saturating_mul(1_000_000_000) / (self.spec.bandwidth_kib * 1_024);
@@ -328,7 +334,8 @@ impl LinkFault {
         if let Self::Slow(factor) = self { u64::from(factor) } else { 1 }
     }
 
-    /// Returns the exponentially distributed delay that this fault adds to a message, in nanoseconds. The message's random number `draw`, between 0 and 1, decides both whether it is delayed and by how much.
+    /// Returns the exponentially distributed delay that this fault adds to a message, in nanoseconds. The
+    /// message's random number `draw`, between 0 and 1, decides both whether it is delayed and by how much.
     fn lateness(self, draw: f64) -> u64 {
         let Self::Late { percent, by_ns } = self else { return 0 };
         let share = f64::from(percent) / 100.0;

@@ -41,7 +41,8 @@ pub(crate) struct Nodes {
     streams: Streams,
     /// Shared by all nodes, so that handling an input does not allocate.
     outbox: Outbox,
-    /// Whether only a bucket's `n_val` homes are expected to agree. An application can give a bucket fewer than N homes, and only anti-entropy would copy its keys to the others.
+    /// Whether only a bucket's `n_val` homes are expected to agree. An application can give a bucket fewer
+    /// than N homes, and only anti-entropy would copy its keys to the others.
     pub repairs_only_n_val: bool,
 }
 
@@ -153,8 +154,9 @@ impl Nodes {
     }
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
-        let status =
-            self.repairs_only_n_val.then(|| self.iter().filter(|process| !process.is_gone()).find_map(Process::status));
+        let status = self
+            .repairs_only_n_val
+            .then(|| self.iter().filter(|process| !process.is_gone()).find_map(Process::status));
         let homes = status.flatten().map_or(u8::MAX, |status| status.effective_props_of_key(key).n);
         let mut states = self.home_states(ring, key).take(homes.into()).map(|(_, state)| state);
         states.next().is_none_or(|first| states.all(|state| first.is_same_set(state)))
@@ -188,7 +190,8 @@ impl Nodes {
         if until <= now_ns {
             return None;
         }
-        // Updates must stay in order even if the wait was extended, so a new one queues behind those already waiting.
+        // Updates must stay in order even if the wait was extended, so a new one queues behind those already
+        // waiting.
         let Event::Storage { node, request: StorageRequest { op: StorageOp::Apply { .. }, .. }, .. } = event
         else {
             return Some(until);

@@ -36,11 +36,14 @@ pub struct Observers<'a> {
     pub on_operation: Option<&'a mut dyn FnMut(&OperationRow<'_>)>,
     /// Called with consecutive parts of the recording, for a [`TraceWriter`](crate::trace::TraceWriter).
     pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
-    /// Whether to deliver the recording in one piece at the end, as an HTML page needs. Memory use then grows with the run.
+    /// Whether to deliver the recording in one piece at the end, as an HTML page needs. Memory use then grows
+    /// with the run.
     pub wants_whole_recording: bool,
-    /// Called with every start and input of every node, and the resulting outputs. That is enough to replay a node, unless its read policy is stateful.
+    /// Called with every start and input of every node, and the resulting outputs. That is enough to replay a
+    /// node, unless its read policy is stateful.
     pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
-    /// Called with the [explicit scenario](Scenario::run_and_spell_out) at the end. Memory use grows with the run.
+    /// Called with the [explicit scenario](Scenario::run_and_spell_out) at the end. Memory use grows with the
+    /// run.
     pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
     /// Called with all requests and responses at the end. Memory use grows with the run.
     pub on_transcript: Option<&'a mut dyn FnMut(&Transcript)>,
@@ -110,7 +113,8 @@ impl<'a> Audience<'a> {
         }
     }
 
-    /// Emits the next part of the recording. Call this before the first event at `now_ns`, so that simultaneous events are not split across parts.
+    /// Emits the next part of the recording. Call this before the first event at `now_ns`, so that
+    /// simultaneous events are not split across parts.
     pub fn emit_recording(&mut self, now_ns: u64) {
         if let (Some(on_recording), Some(recorder)) = (&mut self.observers.on_recording, &mut self.recorder)
             && !self.observers.wants_whole_recording

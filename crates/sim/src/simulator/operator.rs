@@ -89,9 +89,11 @@ impl Simulator<'_> {
         }
     }
 
-    /// Assigns an operator the task described by `fault`. A node that is down when it is replaced is declared permanently dead.
+    /// Assigns an operator the task described by `fault`. A node that is down when it is replaced is declared
+    /// permanently dead.
     ///
-    /// The fault takes effect only once the cluster has accepted the change, so this always returns the reason to report if it never does.
+    /// The fault takes effect only once the cluster has accepted the change, so this always returns the
+    /// reason to report if it never does.
     pub fn request_membership_change(&mut self, origin: Origin, fault: &Fault) -> Strike {
         let node = NodeIndex::from_number(fault.nodes()[0]);
         let (counter, change) = match *fault {
@@ -139,8 +141,10 @@ impl Simulator<'_> {
         let nodes = &self.nodes;
         let serving = self.nodes.serving();
         let is_free = |node: &NodeIndex| {
-            let is_known =
-                serving.iter().filter_map(|member| nodes[*member].status()).all(|status| status.cluster().is_gone(node.id()));
+            let is_known = serving
+                .iter()
+                .filter_map(|member| nodes[*member].status())
+                .all(|status| status.cluster().is_gone(node.id()));
             is_known && !serving.is_empty() && nodes[*node].is_gone() && nodes.names.heir(*node).is_none()
         };
         let Some(gone) = nodes.indexes().find(is_free) else { return };
@@ -158,7 +162,8 @@ impl Simulator<'_> {
     }
 
     pub fn request_bucket_ttls(&mut self) {
-        let Some(ttl) = self.scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl).filter(|ttl| *ttl > 0) else {
+        let Some(ttl) = self.scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl).filter(|ttl| *ttl > 0)
+        else {
             return;
         };
         for number in 0..self.scenario.workload.buckets {
@@ -181,7 +186,8 @@ impl Simulator<'_> {
     }
 }
 
-/// Returns whether `op` would have to wait for an unreachable node. Operators ignore risks to last copies, because a node is destroyed before it is removed.
+/// Returns whether `op` would have to wait for an unreachable node. Operators ignore risks to last copies,
+/// because a node is destroyed before it is removed.
 fn needs_unreachable_node(nodes: &Nodes, asked: NodeIndex, op: &AdminOp) -> bool {
     let Some(status) = nodes[asked].status() else { return false };
     let unreachable = status.unreachable(|node| nodes[NodeIndex::from_id(node)].node.is_none());

@@ -1,6 +1,8 @@
 //! Random numbers. One seed is split into a ChaCha stream per component.
 //!
-//! Each component uses only its own stream, so that adding a client does not change the numbers of the other components. Messages and disk operations use no stream: their numbers depend on the event itself (see `event_seeds.rs`).
+//! Each component uses only its own stream, so that adding a client does not change the numbers of the other
+//! components. Messages and disk operations use no stream: their numbers depend on the event itself (see
+//! `event_seeds.rs`).
 
 mod latency;
 
@@ -23,7 +25,8 @@ pub enum Component {
     Stores { node: u32 },
     /// The offset and the drift of a node's clocks.
     Clock { node: u32 },
-    /// The seed of a node's core. It depends on the start time, so that removing earlier starts does not change it.
+    /// The seed of a node's core. It depends on the start time, so that removing earlier starts does not
+    /// change it.
     Boot { node: u32, at_ns: u64 },
     /// All choices of a client except its crashes.
     Client { client: u32 },
@@ -87,7 +90,8 @@ impl Streams {
         Stream(ChaCha8Rng::from_seed(seed))
     }
 
-    /// Returns the stream for the visit of `client` that arrives at `at_ns`. The arrival times themselves use the stream for `u64::MAX`.
+    /// Returns the stream for the visit of `client` that arrives at `at_ns`. The arrival times themselves use
+    /// the stream for `u64::MAX`.
     pub(crate) fn of_arrival(self, client: u32, at_ns: u64) -> Stream {
         let mut seed = self.seed(Component::Client { client });
         seed[16..24].copy_from_slice(&at_ns.to_le_bytes());
@@ -120,7 +124,8 @@ impl<R: Rng> Stream<R> {
         self.0.next_u64()
     }
 
-    /// Returns a random number below `bound`, or 0 if `bound` is 0. Uses multiply and shift, so the bias is below 2^-32 for bounds below 2^32.
+    /// Returns a random number below `bound`, or 0 if `bound` is 0. Uses multiply and shift, so the bias is
+    /// below 2^-32 for bounds below 2^32.
     pub fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
@@ -161,7 +166,8 @@ impl From<u64> for Draws {
     }
 }
 
-/// The generator for single events. Unlike ChaCha it needs no setup, and most events use only one or two numbers.
+/// The generator for single events. Unlike ChaCha it needs no setup, and most events use only one or two
+/// numbers.
 #[derive(Clone, Debug)]
 pub struct SplitMix64(u64);
 
@@ -193,7 +199,8 @@ pub fn mix(seed: u64, word: u64) -> u64 {
     scatter(seed.wrapping_add(GOLDEN) ^ word.wrapping_mul(0xD6E8_FEB8_6659_FD93))
 }
 
-/// Mixes the bits so that each output bit depends on every input bit. This is Stafford's variant 13 of the MurmurHash3 finalizer.
+/// Mixes the bits so that each output bit depends on every input bit. This is Stafford's variant 13 of the
+/// MurmurHash3 finalizer.
 fn scatter(mut bits: u64) -> u64 {
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);

@@ -1,6 +1,8 @@
 //! Simulated clients. Their record of their own writes is the ground truth of a run.
 //!
-//! All workloads share one loop ([`Clients`]). In each *visit* (one action of a client), the client picks a key, sends its requests, retries them at other nodes, and records the outcome. The workloads differ in how a visit changes the value.
+//! All workloads share one loop ([`Clients`]). In each *visit* (one action of a client), the client picks a
+//! key, sends its requests, retries them at other nodes, and records the outcome. The workloads differ in how
+//! a visit changes the value.
 
 mod application;
 mod arrivals;

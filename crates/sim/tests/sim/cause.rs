@@ -1,4 +1,5 @@
-//! Tests that the cause of each planted bug, and of each scenario in `cause/`, describes the right mechanism and agrees with the trace.
+//! Tests that the cause of each planted bug, and of each scenario in `cause/`, describes the right mechanism
+//! and agrees with the trace.
 
 use std::path::Path;
 
@@ -71,7 +72,8 @@ fn check_events(name: &str, cause: &Cause, recording: &Recording) {
     }
 }
 
-/// Each scenario in `cause/`, with the fragments that its cause must contain and those of harmless faults that it must not.
+/// Each scenario in `cause/`, with the fragments that its cause must contain and those of harmless faults
+/// that it must not.
 const FAILURES: [(&str, &[&str], &[&str]); 25] = [
     (
         "strict-put",

@@ -1,6 +1,7 @@
 use cartwheel_sim::internal::{Counter, Fault, Scenario, Situation, State};
 
-/// Returns a scenario in which the first node restarts on a stale disk at 3.1 s. No other fault has a time or a weight.
+/// Returns a scenario in which the first node restarts on a stale disk at 3.1 s. No other fault has a time or
+/// a weight.
 fn old_copy(coincide: f64) -> Scenario {
     let text = format!(
         "name = 'old-copy'\nabout = ''\nduration = '4s'\nsettle = '60s'

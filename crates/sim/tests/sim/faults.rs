@@ -1,4 +1,5 @@
-//! Tests that faults are counted only if they were injected, and that the fault budget takes healing into account.
+//! Tests that faults are counted only if they were injected, and that the fault budget takes healing into
+//! account.
 
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::nemesis::Budget;

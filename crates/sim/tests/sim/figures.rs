@@ -33,7 +33,8 @@ fn requests_to_a_paused_node_time_out() {
         assert!(failing.gets.failed.timeout + failing.puts.failed.timeout > 0, "{fault}:\n{failing}");
         let retrying = with_retries(2);
         assert_eq!(retrying.gets.failed.total() + retrying.puts.failed.total(), 0, "{fault}:\n{retrying}");
-        // An attempt times out after `request_timeout`, which is one second, and the next node responds quickly.
+        // An attempt times out after `request_timeout`, which is one second, and the next node responds
+        // quickly.
         assert!(retrying.gets.latency.max_us.max(retrying.puts.latency.max_us) < 2_000_000, "{retrying}");
         for report in [failing, retrying] {
             assert_eq!(report.verdict, "green", "{fault}: {:?}", report.explanations());
@@ -41,7 +42,8 @@ fn requests_to_a_paused_node_time_out() {
     }
 }
 
-/// The clients only write. Without anti-entropy, the simulator then reads the keys itself to trigger read repair.
+/// The clients only write. Without anti-entropy, the simulator then reads the keys itself to trigger read
+/// repair.
 #[test]
 fn reads_of_the_simulator_are_not_counted() {
     let tables = format!(

@@ -61,7 +61,8 @@ struct Line {
     is_final: bool,
 }
 
-/// Runs the scenario and parses its history. Also checks that each process has one operation at a time, and none after an unknown outcome.
+/// Runs the scenario and parses its history. Also checks that each process has one operation at a time, and
+/// none after an unknown outcome.
 fn history(scenario: &Scenario) -> (Report, Vec<Line>) {
     let mut edn = Vec::new();
     let mut write = |transcript: &Transcript| _ = transcript.write_jepsen(&mut edn).unwrap();

@@ -1,4 +1,6 @@
-//! The tests form one binary, because each additional one would compile and link the same generic code again. Every test that runs a simulation belongs here: as a unit test, it would make the compiler optimize the whole simulator a second time.
+//! The tests form one binary, because each additional one would compile and link the same generic code again.
+//! Every test that runs a simulation belongs here: as a unit test, it would make the compiler optimize the
+//! whole simulator a second time.
 
 mod cause;
 mod chrome;

@@ -22,7 +22,8 @@ fn writes(node: &NodeState) -> Vec<&str> {
     record.siblings.iter().filter_map(|version| version.write.as_deref()).collect()
 }
 
-/// Follows the planted bug step by step: the coordinator has lost the key, and issues the same dot a second time.
+/// Follows the planted bug step by step: the coordinator has lost the key, and issues the same dot a second
+/// time.
 #[test]
 fn the_state_shows_when_a_write_is_lost() {
     let state_at = |us| amnesia().replay(1, &at(us, Some("cart-0"))).unwrap().0;

@@ -59,7 +59,8 @@ fn every_file_holds_what_it_expects() {
     assert!(files.len() >= 2, "too few scenario files: {files:?}");
     for file in files {
         let scenario = load_file(&file);
-        // `ci/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers run them by hand.
+        // `ci/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers
+        // run them by hand.
         if !file.parent().is_some_and(|directory| directory.ends_with("large")) {
             let report = scenario.run(42);
             assert!(report.expectations_hold, "{}:\n{report}", file.display());
@@ -127,7 +128,8 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
     assert!(swarm.failures.iter().any(is_explained), "the swarm finds no write lost to the flaw");
 }
 
-/// Both the scenario and the swarm must find the bug. The swarm expects lost writes in single-value buckets, so the explanation must not be about one of those.
+/// Both the scenario and the swarm must find the bug. The swarm expects lost writes in single-value buckets,
+/// so the explanation must not be about one of those.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
@@ -148,7 +150,8 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     assert!(cause.starts_with("One write of a client was stored as two (OncePerRequest): n"), "{cause}");
 }
 
-/// Each of these scenarios shows why the simulator has a particular oracle, switch or fault. It must pass without its planted bug, and the oracle must report the bug.
+/// Each of these scenarios shows why the simulator has a particular oracle, switch or fault. It must pass
+/// without its planted bug, and the oracle must report the bug.
 #[test]
 #[ignore = "second tier: slow"]
 fn the_expected_oracles_detect_the_bugs_of_their_studies() {

@@ -7,7 +7,8 @@ use cartwheel_sim::internal::{Scenario, swarm};
 
 use crate::cause::failing;
 
-/// Plants `flaw` in a scenario and shrinks the failing run. The result must be small enough for a person to understand, must fail in the same way, and must pass without the bug.
+/// Plants `flaw` in a scenario and shrinks the failing run. The result must be small enough for a person to
+/// understand, must fail in the same way, and must pass without the bug.
 fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
     let flaw = Some(flaw);
     let scenario = Scenario { flaw, ..scenario };
@@ -40,7 +41,8 @@ fn a_failing_seed_shrinks_to_a_small_file_that_needs_the_planted_bug() {
     check_shrinking(Flaw::AmnesiaReusesActor, scenario, 2, 600);
 }
 
-/// The failure requires a lost record, a read, a delete and a late message to coincide. Many unrelated faults and visits follow.
+/// The failure requires a lost record, a read, a delete and a late message to coincide. Many unrelated faults
+/// and visits follow.
 #[test]
 #[ignore = "second tier: slow"]
 fn shrinking_keeps_a_rare_coincidence() {
@@ -62,7 +64,8 @@ fn shrinking_keeps_a_rare_coincidence() {
     check_shrinking(Flaw::RepairTreatsMissingAsStale, text.parse().expect("a scenario"), 1, 1_500);
 }
 
-/// The failure requires a cluster in which all members are homes and one more node joins, so no member can be removed.
+/// The failure requires a cluster in which all members are homes and one more node joins, so no member can be
+/// removed.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_cluster_without_fallbacks_keeps_its_homes() {
@@ -74,7 +77,8 @@ fn a_passing_run_is_not_shrunk() {
     assert!(swarm::scenario(1).shrink_failure(1, &|| true).is_none());
 }
 
-/// Each of these has a smaller variant that fails for a different reason, such as a single node that loses its disk.
+/// Each of these has a smaller variant that fails for a different reason, such as a single node that loses
+/// its disk.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {

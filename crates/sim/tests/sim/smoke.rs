@@ -1,6 +1,8 @@
-//! Tests the whole protocol in a few seconds, with a few short swarm seeds and the scripted scenarios. No oracle may find a violation, and the important mechanisms must be exercised.
+//! Tests the whole protocol in a few seconds, with a few short swarm seeds and the scripted scenarios. No
+//! oracle may find a violation, and the important mechanisms must be exercised.
 //!
-//! `just mutants` runs these tests against each mutant of the core that the core's own tests did not detect. They compare no digests, because a change that violates no invariant is not a failure.
+//! `just mutants` runs these tests against each mutant of the core that the core's own tests did not detect.
+//! They compare no digests, because a change that violates no invariant is not a failure.
 
 use std::path::{Path, PathBuf};
 
@@ -60,7 +62,8 @@ fn scenarios_of_planted_bugs_are_red_only_with_the_bug() {
     assert_eq!(shown, all, "each planted bug has a scenario");
 }
 
-/// The counters that the seeds below must reach between them. A passing run without any hints, for example, proves nothing about hints.
+/// The counters that the seeds below must reach between them. A passing run without any hints, for example,
+/// proves nothing about hints.
 const COUNTERS_REQUIRED: [Counter; 13] = [
     Counter::HintsStored,
     Counter::HintsRefused,

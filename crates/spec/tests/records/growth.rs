@@ -12,7 +12,8 @@ const TOMBSTONE_BYTES: usize = 160;
 /// The tombstones of one expired value, and of the delete before it.
 const TOMBSTONES_MAX: usize = 2;
 
-/// `starts` counts how often a node has started without an actor. `unread_deletes` counts the deletes since the last put or delete that had read all versions; like concurrent puts, each can leave a sibling.
+/// `starts` counts how often a node has started without an actor. `unread_deletes` counts the deletes since
+/// the last put or delete that had read all versions; like concurrent puts, each can leave a sibling.
 pub fn check_empty_key(
     record: &Record,
     starts: usize,
@@ -31,8 +32,9 @@ pub fn check_empty_key(
     let record_bytes = encode_record(&tombstones).unwrap().len();
     if record_bytes > (TOMBSTONES_MAX + unread_deletes) * (TOMBSTONE_BYTES + context_max) {
         let versions = tombstones.siblings.versions().iter();
-        let dots: Vec<String> =
-            versions.map(|version| format!("{} after {} actors", version.dot, version.past.entries().len())).collect();
+        let dots: Vec<String> = versions
+            .map(|version| format!("{} after {} actors", version.dot, version.past.entries().len()))
+            .collect();
         return Err(format!("after {starts} starts, the record has {record_bytes} bytes: {dots:?}"));
     }
     Ok(())

@@ -1,6 +1,8 @@
-//! Compares the real records of one key with the specification, in seeded histories that combine all features.
+//! Compares the real records of one key with the specification, in seeded histories that combine all
+//! features.
 //!
-//! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short and the longest histories. A failure is shrunk and printed as a list of steps.
+//! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short and the longest histories. A failure is
+//! shrunk and printed as a list of steps.
 
 mod growth;
 mod reading;
@@ -17,7 +19,10 @@ use self::world::{Failure, World};
 
 fn run(setup: &Setup, steps: &[Step]) -> Result<(), (usize, Failure)> {
     let mut world = World::new(setup.clone());
-    steps.iter().enumerate().try_for_each(|(index, step)| world.play(step).map_err(|failure| (index, failure)))
+    steps
+        .iter()
+        .enumerate()
+        .try_for_each(|(index, step)| world.play(step).map_err(|failure| (index, failure)))
 }
 
 /// Removes progressively shorter runs of steps, as long as the history still fails in the same way.

@@ -14,9 +14,12 @@ pub fn of(state: &Siblings) -> Reading {
     let whole = reading.parts.entry(Path::new()).or_default();
     match value.state() {
         State::Counter(counter) => whole.sum = counter.value(),
-        State::Set(_) | State::GSet(_) => whole.elements = value.elements().map(|element| text(element.0)).collect(),
+        State::Set(_) | State::GSet(_) => {
+            whole.elements = value.elements().map(|element| text(element.0)).collect()
+        }
         State::Hll(hll) => {
-            whole.elements = ELEMENTS.into_iter().filter(|element| has(hll, element)).map(String::from).collect();
+            whole.elements =
+                ELEMENTS.into_iter().filter(|element| has(hll, element)).map(String::from).collect();
         }
         State::Map(map) => add_fields(&mut reading, &Path::new(), map),
     }
@@ -29,7 +32,9 @@ fn add_fields(reading: &mut Reading, outer: &Path, map: &Map) {
         let content = reading.parts.entry(path.clone()).or_default();
         match &entry.value {
             FieldValue::Counter(counter) => content.sum = counter.value(),
-            FieldValue::Register(register) => content.elements.extend(register.value().map(|value| text(value))),
+            FieldValue::Register(register) => {
+                content.elements.extend(register.value().map(|value| text(value)))
+            }
             FieldValue::Flag(flag) => content.elements.extend(flag.is_on().then(|| FLAG_IS_ON.into())),
             FieldValue::Set(set) => content.elements.extend(set.elements().map(|element| text(element))),
             FieldValue::Map(inner) => add_fields(reading, &path, inner),

@@ -99,7 +99,8 @@ pub enum Source {
 #[derive(Clone, Copy, Debug)]
 pub enum Ending {
     Delete,
-    /// After the delete, the key is left alone until all homes have given its tombstone a retention timestamp.
+    /// After the delete, the key is left alone until all homes have given its tombstone a retention
+    /// timestamp.
     DeleteAndPause,
     Expiry,
 }
@@ -173,7 +174,8 @@ pub fn short_history(seed: u64) -> (Setup, Vec<Step>) {
     (dice.setup(subject), (0..40).map(|_| dice.step()).collect())
 }
 
-/// Returns many short episodes on the same records. Restarts are rare, nothing is reaped, and one home is down a fifth of the time.
+/// Returns many short episodes on the same records. Restarts are rare, nothing is reaped, and one home is
+/// down a fifth of the time.
 pub fn long_history(seed: u64, length: usize) -> (Setup, Vec<Step>) {
     let mut dice = Dice::new(seed);
     let setup = dice.setup(SUBJECTS[seed as usize % SUBJECTS.len()]);

@@ -66,7 +66,8 @@ pub struct World {
 impl World {
     pub fn new(setup: Setup) -> Self {
         let mut history = History::default();
-        history.has_one_value = matches!(setup.subject, Subject::Values(policy) if policy != Policy::KeepSiblings);
+        history.has_one_value =
+            matches!(setup.subject, Subject::Values(policy) if policy != Policy::KeepSiblings);
         history.names_remembered = setup.names_max;
         history.retries_remembered = setup.retries_max;
         Self {
@@ -119,7 +120,8 @@ impl World {
             Step::Away(is_away) => {
                 self.empty(Ending::Delete)?;
                 self.is_away = is_away;
-                // The specification has forgotten the writes that the node still has, so it must not build on them.
+                // The specification has forgotten the writes that the node still has, so it must not build on
+                // them.
                 if !is_away {
                     self.sync(0, HOMES - 1);
                 }

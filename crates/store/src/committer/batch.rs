@@ -10,10 +10,12 @@ use crate::database::EngineError;
 use crate::engine::{Engine, RecordChange, RecordChanges};
 use crate::record::encode_with_checksum;
 
-/// How many times a key counts toward the size of a batch. A key is written to several keyspaces and their table indexes, and a batch of deletes with long keys must still fit on a full disk.
+/// How many times a key counts toward the size of a batch. A key is written to several keyspaces and their
+/// table indexes, and a batch of deletes with long keys must still fit on a full disk.
 const KEY_WEIGHT: u64 = 16;
 
-/// Updates that are committed together. An update sees the effect of earlier updates to its key through `records`.
+/// Updates that are committed together. An update sees the effect of earlier updates to its key through
+/// `records`.
 pub struct Batch<'a> {
     engine: &'a Engine,
     records: RecordChanges,
@@ -28,7 +30,8 @@ impl<'a> Batch<'a> {
 
     /// Applies an update on top of the earlier updates in this batch.
     ///
-    /// A damaged record is left unchanged unless the update is an [`Update::Salvage`]. So is a record that the update would make too large to read back.
+    /// A damaged record is left unchanged unless the update is an [`Update::Salvage`]. So is a record that
+    /// the update would make too large to read back.
     pub fn apply(&mut self, key: &Key, update: &Update) -> Result<Result<Change, UpdateError>, StorageError> {
         let disk_key = encode_key(key);
         let record = match self.records.entry(disk_key.clone()) {
@@ -49,10 +52,11 @@ impl<'a> Batch<'a> {
             Err(refused) => return Ok(Err(refused)),
         };
         if now != record.now {
-            let encode = |now| match record.before.as_ref().and_then(|before| encode_record_amendment(before, now)) {
-                Some(delta) => Ok(delta.into()),
-                None => encode_or_log(key, &disk_key, now),
-            };
+            let encode =
+                |now| match record.before.as_ref().and_then(|before| encode_record_amendment(before, now)) {
+                    Some(delta) => Ok(delta.into()),
+                    None => encode_or_log(key, &disk_key, now),
+                };
             let encoded = now.as_ref().map(encode).transpose()?;
             self.record_bytes -= bytes(record);
             record.encoded = encoded;
@@ -72,7 +76,10 @@ impl<'a> Batch<'a> {
 
     /// Returns whether the batch holds just a delta for `key`.
     pub fn has_delta(&self, key: &Key) -> bool {
-        self.records.get(&encode_key(key)).and_then(|record| record.encoded.as_deref()).is_some_and(is_amendment)
+        self.records
+            .get(&encode_key(key))
+            .and_then(|record| record.encoded.as_deref())
+            .is_some_and(is_amendment)
     }
 
     pub fn record_bytes(&self) -> u64 {

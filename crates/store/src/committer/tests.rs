@@ -1,4 +1,5 @@
-//! These tests fill the queue before the committer reads it, which makes the contents of each batch deterministic.
+//! These tests fill the queue before the committer reads it, which makes the contents of each batch
+//! deterministic.
 
 use std::sync::{Arc, Mutex, mpsc};
 
@@ -105,7 +106,8 @@ fn a_long_queue_is_cut_into_batches_with_rising_watermarks() {
     assert_eq!(watermarks(&run_committer(&opened, updates)), [2, 4, 5], "a full MiB closes a batch");
 }
 
-/// Unless it is stored as a delta, an update rewrites all siblings of its key. A batch that could change many large records would be unbounded in size.
+/// Unless it is stored as a delta, an update rewrites all siblings of its key. A batch that could change many
+/// large records would be unbounded in size.
 #[test]
 fn a_batch_writes_one_large_record_and_then_only_updates_of_it() {
     let (_dir, opened) = new_store(directory());
@@ -131,7 +133,8 @@ fn a_retried_request_changes_nothing_and_is_durable_without_another_commit() {
     assert_eq!(opened.engine.commits(), 1);
 }
 
-/// A confirmation states that a primary replica has a state durably, so it must cover everything applied before it.
+/// A confirmation states that a primary replica has a state durably, so it must cover everything applied
+/// before it.
 #[test]
 fn a_confirmation_is_durable_after_what_came_before_it() {
     let (_dir, opened) = new_store(directory());
@@ -185,7 +188,11 @@ fn a_failed_commit_leaves_its_batch_in_doubt_and_fails_all_that_follow() {
     let (_dir, opened) = new_store(directory());
     opened.faults().fail_commits();
     let done = run_committer(&opened, vec![(key("alice"), put(1, b"milk")), (key("bob"), put(2, b"bread"))]);
-    assert!(done[..2].iter().all(|completion| matches!(completion, StorageCompletion::Applied { result: Ok(Ok(_)), .. })));
+    assert!(
+        done[..2]
+            .iter()
+            .all(|completion| matches!(completion, StorageCompletion::Applied { result: Ok(Ok(_)), .. }))
+    );
     assert_eq!(done[2..], [StorageCompletion::SyncFailed], "neither refused nor durable");
     assert_eq!(run_committer(&opened, vec![(key("alice"), put(3, b"milk"))]), [failed(1)]);
 }

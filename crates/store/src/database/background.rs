@@ -1,8 +1,12 @@
-//! The database's background threads: one flushes generations to tables, one merges tables, and one surveys the index for [removed entries](super::sweep).
+//! The database's background threads: one flushes generations to tables, one merges tables, and one surveys
+//! the index for [removed entries](super::sweep).
 //!
-//! Merges have their own thread so that a long merge cannot delay a flush, which would stall the writer. A flush or merge that would not fit on the disk is retried later, and until then the store rejects updates ([`Database::allowed_updates`](super::Database::allowed_updates)).
+//! Merges have their own thread so that a long merge cannot delay a flush, which would stall the writer. A
+//! flush or merge that would not fit on the disk is retried later, and until then the store rejects updates
+//! ([`Database::allowed_updates`](super::Database::allowed_updates)).
 //!
-//! A deleted or overwritten value stays on disk until its table is merged, which may never happen. When space runs low, everything is therefore merged into the last level ([`super::reclaim`]).
+//! A deleted or overwritten value stays on disk until its table is merged, which may never happen. When space
+//! runs low, everything is therefore merged into the last level ([`super::reclaim`]).
 
 mod merges;
 
@@ -43,7 +47,8 @@ const SURVEY_PAUSE: Duration = Duration::from_secs(1);
 pub struct Limits {
     /// The memory usage at which a generation is frozen.
     memory_bytes: u64,
-    /// The size of the journal at which a generation is frozen. Small batches take more space there than in memory.
+    /// The size of the journal at which a generation is frozen. Small batches take more space there than in
+    /// memory.
     journal_bytes: u64,
     pub table_bytes: u64,
     /// The number of flushes whose tables are merged together.
@@ -56,12 +61,14 @@ impl Limits {
             memory_bytes: (disk_bytes / 64).clamp(4 << 20, 48 << 20),
             journal_bytes: (disk_bytes / 16).clamp(16 << 20, 128 << 20),
             table_bytes: (disk_bytes / 1024).clamp(256 << 10, 64 << 20),
-            // Every merge also rewrites older tables, so fewer merges write less in total, but need more free space.
+            // Every merge also rewrites older tables, so fewer merges write less in total, but need more free
+            // space.
             merged_flushes: if disk_bytes < SMALL_DISK_BYTES { 4 } else { 8 },
         }
     }
 
-    /// Returns whether the writer has filled a quarter of the next generation during a flush, or all of it during a merge.
+    /// Returns whether the writer has filled a quarter of the next generation during a flush, or all of it
+    /// during a merge.
     fn is_backlog(&self, frozen: usize, active_bytes: u64, runs: usize) -> bool {
         let is_flush_late = frozen > 1 || (frozen == 1 && active_bytes > self.memory_bytes / 4);
         is_flush_late || runs > usize::from(self.merged_flushes)
@@ -92,7 +99,8 @@ struct State {
     last_reclaim: Option<Instant>,
     /// The earliest time at which the writer may start the next batch, unless the merges finish sooner.
     next_batch_at: Option<Instant>,
-    /// Whether the next flush (or, below, the next merge) is waiting for disk space. Until it is retried, the journal holds everything.
+    /// Whether the next flush (or, below, the next merge) is waiting for disk space. Until it is retried, the
+    /// journal holds everything.
     flush_lacks_room: bool,
     merge_lacks_room: bool,
     /// Whether a table could not be written, read or registered.
@@ -189,24 +197,28 @@ impl DatabaseState {
         }
     }
 
-    /// Returns the number of bytes still to be written for data that the store already has. Data in memory counts twice: a flush writes it to new tables, and the next merge rewrites them.
+    /// Returns the number of bytes still to be written for data that the store already has. Data in memory
+    /// counts twice: a flush writes it to new tables, and the next merge rewrites them.
     pub fn pending_bytes(&self) -> u64 {
         let flushed: u64 =
             self.view().generations.iter().map(|generation| generation.read().table_bytes()).sum();
         2 * flushed + self.tasks.merge_bytes.load(Ordering::Relaxed)
     }
 
-    /// Estimates how large the data can grow before the store rejects updates, given `bytes` for all its files.
+    /// Estimates how large the data can grow before the store rejects updates, given `bytes` for all its
+    /// files.
     pub fn capacity_bytes(&self, bytes: u64) -> u64 {
         let Limits { memory_bytes, table_bytes, .. } = self.limits();
         let bytes = bytes.saturating_sub(self.disk_space.reserve());
         let merge_bytes =
             self.tasks.level_merge_bytes.load(Ordering::Relaxed).max(MERGED_TABLES_MAX * table_bytes);
-        // Recent writes take up two journal files, and count twice as pending. In a small store, none of these parts is larger than the data.
+        // Recent writes take up two journal files, and count twice as pending. In a small store, none of
+        // these parts is larger than the data.
         bytes.saturating_sub(4 * memory_bytes + merge_bytes).max(bytes / 5)
     }
 
-    /// Returns whether the store is rejecting updates for lack of space, or soon will. This triggers early on a small disk, because new tables that span all keys could not be merged once the disk is full.
+    /// Returns whether the store is rejecting updates for lack of space, or soon will. This triggers early on
+    /// a small disk, because new tables that span all keys could not be merged once the disk is full.
     fn is_room_scarce(&self) -> bool {
         let disk_bytes = self.disk_space.disk_bytes();
         let quarter = if disk_bytes < SMALL_DISK_BYTES { disk_bytes / 4 } else { 0 };
@@ -214,7 +226,8 @@ impl DatabaseState {
         !self.disk_space.has_free(needed.max(quarter))
     }
 
-    /// Returns whether flushes and merges are far enough ahead of the writer that pausing them cannot stall it.
+    /// Returns whether flushes and merges are far enough ahead of the writer that pausing them cannot stall
+    /// it.
     fn has_slack(&self) -> bool {
         let (frozen, is_closing) = {
             let state = lock(&self.tasks.state);
@@ -224,7 +237,8 @@ impl DatabaseState {
         !(is_closing || self.limits().is_backlog(frozen, active_bytes, self.runs()) || self.is_room_scarce())
     }
 
-    /// Returns whether there is no memory left for another batch, because the active generation cannot be flushed for lack of disk space.
+    /// Returns whether there is no memory left for another batch, because the active generation cannot be
+    /// flushed for lack of disk space.
     pub fn is_memory_full(&self) -> bool {
         self.active().read().bytes as u64 > MEMORY_MAX
     }
@@ -295,7 +309,8 @@ impl DatabaseState {
         Ok(())
     }
 
-    /// Flushes all writes to tables and deletes the journal files that held them. Must not be called from the writer thread.
+    /// Flushes all writes to tables and deletes the journal files that held them. Must not be called from the
+    /// writer thread.
     pub fn empty_journal(&self) -> Result<(), EngineError> {
         let is_stuck = |state: &State| state.flush_lacks_room || state.has_failed || state.is_closing;
         let failed = || EngineError::Journal("cannot flush recent writes to tables".into());
@@ -344,9 +359,12 @@ impl DatabaseState {
         (begun, ended)
     }
 
-    /// Starts reclaiming space from old values, without waiting for the result. Rate-limited. The last batch must have been synced.
+    /// Starts reclaiming space from old values, without waiting for the result. Rate-limited. The last batch
+    /// must have been synced.
     ///
-    /// New deletes start out in memory, and are flushed only after the earlier ones have been merged. Otherwise `lsm-tree` would first merge the overlapping new tables with each other, producing a few tables that span all keys.
+    /// New deletes start out in memory, and are flushed only after the earlier ones have been merged.
+    /// Otherwise `lsm-tree` would first merge the overlapping new tables with each other, producing a few
+    /// tables that span all keys.
     pub fn reclaim_space(&self) {
         let mut state = lock(&self.tasks.state);
         let is_early = state.last_reclaim.is_some_and(|last| last.elapsed() < RECLAIM_INTERVAL);
@@ -371,7 +389,8 @@ impl DatabaseState {
         drop(self.tasks.wait(|state| state.frozen.is_empty() && !state.merges_are_due));
     }
 
-    /// Returns the number of unmerged flushes. This reads the view because the writer must not block on the trees: a merge locks its tree while it finishes and syncs its last table.
+    /// Returns the number of unmerged flushes. This reads the view because the writer must not block on the
+    /// trees: a merge locks its tree while it finishes and syncs its last table.
     pub fn runs(&self) -> usize {
         self.view().tables.iter().map(|tables| tables.runs).max().unwrap_or(0)
     }
@@ -423,7 +442,8 @@ impl DatabaseState {
                 self.flush_keyspace(&oldest, keyspace)?;
             }
             self.publish_tables(|view| drop(view.generations.pop()));
-            // While a long merge is running, many flushes can add tables. The next merge needs space for all of them.
+            // While a long merge is running, many flushes can add tables. The next merge needs space for all
+            // of them.
             self.update_merge_bytes();
             // If a reader still holds the generation, that reader frees it.
             let garbage = Arc::into_inner(oldest).map(Generation::into_garbage);
@@ -441,7 +461,8 @@ impl DatabaseState {
         let tree = &self.trees[keyspace as usize];
         let maps = generation.read();
         if maps.last_change(keyspace) <= tree.last_sequence() {
-            // Either there is nothing to flush, or this keyspace was flushed before another one's flush failed.
+            // Either there is nothing to flush, or this keyspace was flushed before another one's flush
+            // failed.
             return Ok(());
         }
         let span = if self.is_room_scarce() { TableSpan::Narrow } else { TableSpan::Any };
@@ -460,7 +481,8 @@ impl DatabaseState {
         drop(before);
     }
 
-    /// Returns whether `done` is a permanent failure. Logs every error, but an ongoing lack of space only once.
+    /// Returns whether `done` is a permanent failure. Logs every error, but an ongoing lack of space only
+    /// once.
     fn is_permanent(&self, done: &Result<(), EngineError>, lacks_room: &mut bool, what: &str) -> bool {
         let did_lack_room = std::mem::replace(lacks_room, matches!(done, Err(EngineError::NoRoom)));
         let Err(error) = done else { return false };
@@ -476,7 +498,8 @@ impl DatabaseState {
     }
 }
 
-/// Returns the pause after a batch that used `bytes` of memory, given `runs` unmerged flushes. It grows quadratically with `runs`, so writes slow to the pace of the merges but never stall for an entire merge.
+/// Returns the pause after a batch that used `bytes` of memory, given `runs` unmerged flushes. It grows
+/// quadratically with `runs`, so writes slow to the pace of the merges but never stall for an entire merge.
 fn batch_pause(bytes: u64, runs: usize) -> Duration {
     let excess = runs.saturating_sub(RUNS_WITHOUT_PAUSE) as u64;
     // At 20 runs, this allows about 10 MB per second, and at 40 runs 1 MB.

@@ -40,12 +40,14 @@ pub struct Change {
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     changes: Vec<Change>,
-    /// The key, delta and resulting record of each delta write. The commit decides whether journaling the delta is enough.
+    /// The key, delta and resulting record of each delta write. The commit decides whether journaling the
+    /// delta is enough.
     delta_records: Vec<(Slice, Slice, Record)>,
     links: Vec<Links>,
     /// The encoded size of the changes.
     bytes: usize,
-    /// The updates that the disk must still allow after this batch, or else the commit fails. `None` if the batch may use up the entire reserve.
+    /// The updates that the disk must still allow after this batch, or else the commit fails. `None` if the
+    /// batch may use up the entire reserve.
     pub needs: Option<AllowedUpdates>,
 }
 
@@ -54,7 +56,8 @@ impl Batch {
         Self { changes: Vec::with_capacity(changes), ..Self::default() }
     }
 
-    /// Sets `key` to `value`. Like `remove` and `push`, panics if the key is empty or longer than [`KEY_BYTES_MAX`].
+    /// Sets `key` to `value`. Like `remove` and `push`, panics if the key is empty or longer than
+    /// [`KEY_BYTES_MAX`].
     pub fn insert(&mut self, keyspace: Keyspace, key: impl Into<Slice>, value: impl Into<Slice>) {
         self.push(Change { keyspace, key: key.into(), value: Some(value.into()) });
     }
@@ -69,12 +72,14 @@ impl Batch {
         self.changes.push(change);
     }
 
-    /// Sets `key` to `record`. `delta` must turn the stored record into `record`, and the batch must contain no other change to the key.
+    /// Sets `key` to `record`. `delta` must turn the stored record into `record`, and the batch must contain
+    /// no other change to the key.
     pub fn insert_delta(&mut self, key: impl Into<Slice>, delta: impl Into<Slice>, record: Record) {
         self.delta_records.push((key.into(), delta.into(), record));
     }
 
-    /// Writes each delta as links, or as the full record if `links_for` reports that links are not enough. Returns the links in both cases.
+    /// Writes each delta as links, or as the full record if `links_for` reports that links are not enough.
+    /// Returns the links in both cases.
     pub fn link(
         &mut self,
         links_for: impl Fn(&Slice, Slice) -> Option<(Links, bool)>,
@@ -110,7 +115,8 @@ impl Batch {
         self.bytes
     }
 
-    /// Estimates the disk space that the changes need: in the journal, in the flushed tables, and in the output of the next merge.
+    /// Estimates the disk space that the changes need: in the journal, in the flushed tables, and in the
+    /// output of the next merge.
     pub fn disk_bytes(&self) -> u64 {
         let in_index = |Change { key, value, .. }: &Change| {
             index_bytes(key.len(), value.as_ref().map_or(0, |value| value.len()))
@@ -160,7 +166,8 @@ impl Batch {
         Some(batch)
     }
 
-    /// Returns the changes, with their keys copied into one buffer. Keys stay in memory for a long time, and two allocations per key would cost more than the copy.
+    /// Returns the changes, with their keys copied into one buffer. Keys stay in memory for a long time, and
+    /// two allocations per key would cost more than the copy.
     pub fn into_changes(self) -> impl Iterator<Item = Change> {
         let mut keys = BytesMut::with_capacity(self.changes.iter().map(|change| change.key.len()).sum());
         self.changes.into_iter().map(move |change| {

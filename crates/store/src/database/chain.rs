@@ -1,4 +1,5 @@
-//! A record in memory, in the form that the journal has it: in full for its first writes in a generation, then as a chain of deltas. Tables only hold full records.
+//! A record in memory, in the form that the journal has it: in full for its first writes in a generation,
+//! then as a chain of deltas. Tables only hold full records.
 
 use std::sync::{Arc, Mutex};
 
@@ -19,7 +20,8 @@ pub enum StoredValue {
     Chain(Chain),
 }
 
-/// A full record followed by deltas. Older versions of a chain share its list of deltas, and use only a prefix of it.
+/// A full record followed by deltas. Older versions of a chain share its list of deltas, and use only a
+/// prefix of it.
 #[derive(Clone)]
 pub struct Chain {
     pieces: Arc<Pieces>,
@@ -41,7 +43,9 @@ impl StoredValue {
         }
     }
 
-    /// Returns whether the chain can take another delta. A chain ends when its deltas cost as much as the full record, so full records at most double the cost of writing deltas, and deltas at most double the cost of a read.
+    /// Returns whether the chain can take another delta. A chain ends when its deltas cost as much as the
+    /// full record, so full records at most double the cost of writing deltas, and deltas at most double the
+    /// cost of a read.
     pub fn has_room_for(&self, delta: &[u8]) -> bool {
         let (full, cost) = match self {
             Self::Full(value) => (value, 0),
@@ -65,14 +69,17 @@ impl StoredValue {
         Self::Chain(chain)
     }
 
-    /// Returns the encoded full record. For a chain, this takes time proportional to the record's size, so the caller must not hold any lock that a commit needs. A chain that cannot be decoded turns into a damaged record, which the core rebuilds from the other primary replicas.
+    /// Returns the encoded full record. For a chain, this takes time proportional to the record's size, so
+    /// the caller must not hold any lock that a commit needs. A chain that cannot be decoded turns into a
+    /// damaged record, which the core rebuilds from the other primary replicas.
     pub fn into_full(self) -> Slice {
         let chain = match self {
             Self::Full(value) => return value,
             Self::Chain(chain) => chain,
         };
-        let record =
-            chain.decode().inspect_err(|damage| tracing::error!(%damage, "a record's delta chain is corrupt"));
+        let record = chain
+            .decode()
+            .inspect_err(|damage| tracing::error!(%damage, "a record's delta chain is corrupt"));
         let encoded = record.ok().and_then(|record| encode_with_checksum(&chain.pieces.key, &record).ok());
         Bytes::from(encoded.unwrap_or_default()).into()
     }

@@ -1,4 +1,5 @@
-//! Compaction, which reclaims the space of deleted values. Regular merges are driven by new writes, so they may never reach those values.
+//! Compaction, which reclaims the space of deleted values. Regular merges are driven by new writes, so they
+//! may never reach those values.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -59,7 +60,8 @@ impl DatabaseState {
         view.tables.iter().map(|tables| tables.bytes).sum::<u64>() + in_memory as u64
     }
 
-    /// Drops all values that were deleted or overwritten before the call. Only the merge thread may call this.
+    /// Drops all values that were deleted or overwritten before the call. Only the merge thread may call
+    /// this.
     pub fn compact(&self) -> Result<(), EngineError> {
         let freed = self.removals.freed_bytes.load(Ordering::Relaxed);
         let before = self.store_bytes();
@@ -82,7 +84,8 @@ impl DatabaseState {
         self.prune_removals()
     }
 
-    /// Drops the removals that no longer shadow an older value. If the log is damaged, its lost entries are recovered from the tables.
+    /// Drops the removals that no longer shadow an older value. If the log is damaged, its lost entries are
+    /// recovered from the tables.
     pub fn prune_removals(&self) -> Result<(), EngineError> {
         let _pruning = lock(&self.pruning);
         let lost = if self.removals.is_intact() {
@@ -90,7 +93,8 @@ impl DatabaseState {
         } else {
             Some(self.empty_journal().map(|()| removals_in_tables(&self.trees))?)
         };
-        // Batches up to this one have left the journal. The tables are read afterwards, so they contain all of them.
+        // Batches up to this one have left the journal. The tables are read afterwards, so they contain all
+        // of them.
         let retired = self.retired.load(Ordering::SeqCst);
         let has_earlier_value = self.trees[Keyspace::Records as usize].earlier_values();
         let is_needed =
@@ -109,7 +113,8 @@ impl DatabaseState {
 mod tests {
     use super::*;
 
-    /// Returns the second at which a 1 GB store is due for compaction. `freed` gives the total deleted bytes at each second.
+    /// Returns the second at which a 1 GB store is due for compaction. `freed` gives the total deleted bytes
+    /// at each second.
     fn due_at(freed: impl Fn(u64) -> u64) -> Option<u64> {
         due_if(Room::Enough, freed)
     }

@@ -33,7 +33,8 @@ impl EngineError {
         }
     }
 
-    /// Returns whether an I/O error indicates damage. A corrupt length or offset in a table causes these error kinds.
+    /// Returns whether an I/O error indicates damage. A corrupt length or offset in a table causes these
+    /// error kinds.
     pub(crate) fn is_io_damage(error: &io::Error) -> bool {
         use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
         is_unreadable(error) || matches!(error.kind(), UnexpectedEof | InvalidInput | InvalidData)

@@ -1,6 +1,8 @@
-//! Conversion of a format 1 database, written by fjall, to the current format. The tables are kept as they are, and the contents of the old journal are copied to a new one.
+//! Conversion of a format 1 database, written by fjall, to the current format. The tables are kept as they
+//! are, and the contents of the old journal are copied to a new one.
 //!
-//! The old database directory contains the `N.jnl` files of its [journal](journal), and a `keyspaces/N` directory of tables for each keyspace. Keyspace 0 holds the names of the others.
+//! The old database directory contains the `N.jnl` files of its [journal](journal), and a `keyspaces/N`
+//! directory of tables for each keyspace. Keyspace 0 holds the names of the others.
 
 mod journal;
 
@@ -25,7 +27,9 @@ pub fn exists(path: &Path) -> bool {
     path.join("keyspaces").is_dir()
 }
 
-/// Converts the database in `from` to a new one in `to`, which must not exist yet. The old database is left untouched, and the new one is durable except for its directory's own name. Returns `false` if synced batches in the old journal were unreadable.
+/// Converts the database in `from` to a new one in `to`, which must not exist yet. The old database is left
+/// untouched, and the new one is durable except for its directory's own name. Returns `false` if synced
+/// batches in the old journal were unreadable.
 ///
 /// Damaged tables are copied as they are.
 pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
@@ -117,7 +121,8 @@ fn link_tree(from: &Path, to: &Path) -> io::Result<()> {
     sync_directory(to)
 }
 
-/// Copies a file. An unreadable file is logged and skipped, and opening the copied tree then reports it as missing.
+/// Copies a file. An unreadable file is logged and skipped, and opening the copied tree then reports it as
+/// missing.
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     match fs::copy(from, to) {
         Err(error) if is_unreadable(&error) => {

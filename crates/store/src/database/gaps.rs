@@ -1,6 +1,8 @@
-//! The token ranges in which a database may be missing records. They are kept from the moment damage is found until the node has taken responsibility for fetching them.
+//! The token ranges in which a database may be missing records. They are kept from the moment damage is found
+//! until the node has taken responsibility for fetching them.
 //!
-//! The file has one byte for each flag, then the first and last token of each range, then a crc32c. All numbers are little-endian.
+//! The file has one byte for each flag, then the first and last token of each range, then a crc32c. All
+//! numbers are little-endian.
 
 use std::fs;
 use std::io;
@@ -24,12 +26,14 @@ pub struct Gaps {
     pub tokens: Vec<Tokens>,
     /// Whether the store may expose values whose tombstones have been reaped.
     pub may_hold_reaped: bool,
-    /// Whether the store has finished its part of the repair: its indexes match the remaining records, and it has a new ID.
+    /// Whether the store has finished its part of the repair: its indexes match the remaining records, and it
+    /// has a new ID.
     pub is_repaired: bool,
 }
 
 impl Gaps {
-    /// Returns `None` if the database in `database` has no gaps. An unreadable file is treated as the worst case.
+    /// Returns `None` if the database in `database` has no gaps. An unreadable file is treated as the worst
+    /// case.
     pub fn read(database: &Path) -> Option<Self> {
         let bytes = match fs::read(database.join(FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
@@ -67,7 +71,8 @@ impl Gaps {
     }
 }
 
-/// Returns the token at the start of a record's key. Short keys are padded with zeros, so that tokens always sort like their keys.
+/// Returns the token at the start of a record's key. Short keys are padded with zeros, so that tokens always
+/// sort like their keys.
 pub fn token_of(key: &[u8]) -> u64 {
     let mut token = [0; 8];
     let length = key.len().min(token.len());

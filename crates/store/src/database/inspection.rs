@@ -25,7 +25,8 @@ pub struct DiskUsage {
     /// The number of flushes whose tables are not merged yet.
     pub unmerged_flushes: u64,
     pub merges: u64,
-    /// The number of the last compaction to start (and, below, to finish), counting from 1 since the store was opened.
+    /// The number of the last compaction to start (and, below, to finish), counting from 1 since the store
+    /// was opened.
     pub compaction_begun: u64,
     pub compaction_ended: u64,
 }
@@ -83,7 +84,8 @@ impl Database {
         tables
     }
 
-    /// Verifies a table's checksum, unless a merge has replaced the table. `keep_going` is called with the number of bytes in each step, and can stop the check.
+    /// Verifies a table's checksum, unless a merge has replaced the table. `keep_going` is called with the
+    /// number of bytes in each step, and can stop the check.
     pub fn check_table(
         &self,
         keyspace: Keyspace,

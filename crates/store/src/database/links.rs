@@ -1,6 +1,8 @@
 //! What the journal stores for a record that is written as a delta.
 //!
-//! A delta is useless without the writes before it, yet a damaged batch must not lose any later write. A chain therefore starts with two full records, and each batch repeats the deltas that precede its own, so that every step of a chain is in at least two batches.
+//! A delta is useless without the writes before it, yet a damaged batch must not lose any later write. A
+//! chain therefore starts with two full records, and each batch repeats the deltas that precede its own, so
+//! that every step of a chain is in at least two batches.
 
 use std::collections::BTreeMap;
 
@@ -24,12 +26,14 @@ pub struct Links {
     pub links: Vec<Link>,
 }
 
-/// The latest links of each record in a generation that has deltas, with the batch that they lead to. Empty after a restart.
+/// The latest links of each record in a generation that has deltas, with the batch that they lead to. Empty
+/// after a restart.
 #[derive(Default)]
 pub struct LastLinks(BTreeMap<Slice, (u64, Vec<Link>)>);
 
 impl LastLinks {
-    /// Returns the links that end with `link`, and whether journaling just those is enough. `stored` is the value at its base.
+    /// Returns the links that end with `link`, and whether journaling just those is enough. `stored` is the
+    /// value at its base.
     pub fn with(&self, key: Slice, stored: &StoredValue, link: Link) -> (Links, bool) {
         let earlier = self.0.get(&key).filter(|(sequence, _)| *sequence == link.base);
         let is_enough = earlier.is_some() && stored.has_room_for(&link.delta);
@@ -68,8 +72,7 @@ impl Links {
         let mut links = Vec::new();
         while let Some((base, rest)) = bytes.split_first_chunk() {
             let (length, rest) = rest.split_first_chunk()?;
-            let (delta, rest) =
-                rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)?;
+            let (delta, rest) = rest.split_at_checked(usize::try_from(u32::from_le_bytes(*length)).ok()?)?;
             links.push(Link { base: u64::from_le_bytes(*base), delta: delta.into() });
             bytes = rest;
         }

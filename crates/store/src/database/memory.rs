@@ -25,8 +25,8 @@ const SORT_STEP: usize = 256;
 /// A key and its value, or `None` if the key was removed.
 pub type Write = (Slice, Option<StoredValue>);
 
-/// The writes between two freezes, in one map for each keyspace. They are flushed to tables together, and their journal
-/// segments are deleted together.
+/// The writes between two freezes, in one map for each keyspace. They are flushed to tables together, and
+/// their journal segments are deleted together.
 #[derive(Default)]
 pub struct Generation(RwLock<Maps>);
 
@@ -61,7 +61,8 @@ impl Version {
 }
 
 impl Generation {
-    /// Creates an empty generation for the writes after batch `sequence`, with capacity for as many keys as this one.
+    /// Creates an empty generation for the writes after batch `sequence`, with capacity for as many keys as
+    /// this one.
     pub fn successor(&self, sequence: u64) -> Self {
         let keyspaces = self.read().keyspaces.each_ref().map(|map| Map::with_capacity(map.len() * 9 / 8));
         Self(RwLock::new(Maps { keyspaces, sequence, ..Maps::default() }))
@@ -97,11 +98,14 @@ impl Generation {
     }
 }
 
-/// The memory of a flushed generation. The writer frees as much of it as it allocates, so that the allocator reuses the same pages. Otherwise the allocator would return them to the OS, and every new page would cause a page fault.
+/// The memory of a flushed generation. The writer frees as much of it as it allocates, so that the allocator
+/// reuses the same pages. Otherwise the allocator would return them to the OS, and every new page would cause
+/// a page fault.
 pub struct Garbage(Box<dyn Iterator<Item = usize> + Send>);
 
 impl Garbage {
-    /// Frees everything, yielding the CPU in between, because a full generation takes dozens of milliseconds to free.
+    /// Frees everything, yielding the CPU in between, because a full generation takes dozens of milliseconds
+    /// to free.
     pub fn free_all(self) {
         yielding(self.0).for_each(drop);
     }
@@ -121,7 +125,8 @@ impl Maps {
         (self.bytes + self.index_bytes) as u64
     }
 
-    /// Applies a batch. `last_snapshot` is the newest sequence number that a snapshot sees, or `None` if there are no snapshots.
+    /// Applies a batch. `last_snapshot` is the newest sequence number that a snapshot sees, or `None` if
+    /// there are no snapshots.
     pub fn apply(
         &mut self,
         sequence: u64,
@@ -135,7 +140,8 @@ impl Maps {
         self.sequence = sequence;
     }
 
-    /// Returns the links that end with `delta`, and whether they can replace the full record. Returns `None` if this generation does not have the record.
+    /// Returns the links that end with `delta`, and whether they can replace the full record. Returns `None`
+    /// if this generation does not have the record.
     pub fn links_for(&self, key: &Slice, delta: Slice) -> Option<(Links, bool)> {
         let (base, stored) = self.latest(Keyspace::Records, key)?;
         Some(self.last_links.with(key.clone(), &stored?, Link { base, delta }))
@@ -146,7 +152,12 @@ impl Maps {
     }
 
     /// Applies the links of batch `sequence` that follow the stored record. Returns `false` if none do.
-    pub fn apply_links(&mut self, sequence: u64, Links { key, links }: Links, last_snapshot: Option<u64>) -> bool {
+    pub fn apply_links(
+        &mut self,
+        sequence: u64,
+        Links { key, links }: Links,
+        last_snapshot: Option<u64>,
+    ) -> bool {
         let Some((written, Some(stored))) = self.latest(Keyspace::Records, &key) else { return false };
         let Some(first) = links.iter().position(|link| link.base == written) else { return false };
         // A snapshot that keeps the earlier value shares it with the new one.
@@ -171,7 +182,8 @@ impl Maps {
         }
     }
 
-    /// Returns a key's value as of batch `sequence`, or `None` if this generation had not changed the key by then.
+    /// Returns a key's value as of batch `sequence`, or `None` if this generation had not changed the key by
+    /// then.
     pub fn as_of(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<&Option<StoredValue>> {
         self.keyspaces[keyspace as usize].get(key)?.as_of(sequence)
     }
@@ -195,7 +207,8 @@ impl Maps {
         self.keyspaces[keyspace as usize].values().map(|versions| versions.latest.sequence).max()
     }
 
-    /// Returns up to `entries_max` entries from the start of a range, as of batch `sequence`. The generation must have been [sorted](Generation::sort) since that batch.
+    /// Returns up to `entries_max` entries from the start of a range, as of batch `sequence`. The generation
+    /// must have been [sorted](Generation::sort) since that batch.
     pub fn range(
         &self,
         keyspace: Keyspace,
@@ -206,7 +219,8 @@ impl Maps {
         if is_empty(range) {
             return Vec::new();
         }
-        let visible = |key: &Slice, versions: &Versions| Some((key.clone(), versions.as_of(sequence)?.clone()));
+        let visible =
+            |key: &Slice, versions: &Versions| Some((key.clone(), versions.as_of(sequence)?.clone()));
         self.keyspaces[keyspace as usize].range(range, entries_max, visible)
     }
 }

@@ -1,4 +1,5 @@
-//! Opening a database and repairing its damaged files. Anything that a repair loses is recorded in [`Gaps`] first.
+//! Opening a database and repairing its damaged files. Anything that a repair loses is recorded in [`Gaps`]
+//! first.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +14,8 @@ use super::removals::{self, Header, Removal, Removals};
 use super::{Batch, Change, Database, EngineError, KEYSPACES, Keyspace, salt, try_each};
 use crate::file_system::{remove_directory, sync_directory};
 
-/// A file that exists once damage has been found, with one line per damaged table. If it is empty, all tables are suspect.
+/// A file that exists once damage has been found, with one line per damaged table. If it is empty, all tables
+/// are suspect.
 pub const SUSPECT: &str = "suspect";
 /// A file that exists from the moment a damaged index is dropped until the indexes have been rebuilt.
 const REINDEX: &str = "reindex";
@@ -29,7 +31,8 @@ pub struct Replay {
 }
 
 impl Database {
-    /// Opens a database. The caller must handle the [gaps](Gaps::read) and [`needs_reindex`](Self::needs_reindex).
+    /// Opens a database. The caller must handle the [gaps](Gaps::read) and
+    /// [`needs_reindex`](Self::needs_reindex).
     pub fn open(path: &Path) -> Result<(Self, DamageReport), EngineError> {
         let mut opening = Opening::new(path);
         let trees = try_each(|keyspace| opening.open_tree(keyspace))?;
@@ -73,7 +76,8 @@ impl Database {
         self.path().join(REINDEX).exists()
     }
 
-    /// Clears the reindex marker. Call this once the missing indexes are certain to be built, even after a crash.
+    /// Clears the reindex marker. Call this once the missing indexes are certain to be built, even after a
+    /// crash.
     pub fn finish_reindex(&self) -> Result<(), EngineError> {
         Ok(fs::remove_file(self.path().join(REINDEX))?)
     }
@@ -143,10 +147,7 @@ impl<'a> Opening<'a> {
 
     /// Replaces a keyspace other than the records with an empty one.
     fn replace_tree(&mut self, keyspace: Keyspace) -> Result<Tree, EngineError> {
-        tracing::error!(
-            keyspace = keyspace.name(),
-            "an index is damaged; rebuilding it from the records"
-        );
+        tracing::error!(keyspace = keyspace.name(), "an index is damaged; rebuilding it from the records");
         self.repairs += 1;
         if keyspace == Keyspace::Meta {
             // The commit count, by which peers recognize this store, is lost.
@@ -161,7 +162,8 @@ impl<'a> Opening<'a> {
         Ok(tree)
     }
 
-    /// Opens the removal log. If it is damaged, or an earlier release did not maintain it, it is rebuilt from the tables. It then covers no fence, so a repair during this start does not rely on it.
+    /// Opens the removal log. If it is damaged, or an earlier release did not maintain it, it is rebuilt from
+    /// the tables. It then covers no fence, so a repair during this start does not rely on it.
     fn open_removals(&mut self, trees: &[Tree; KEYSPACES.len()]) -> Result<Removals, EngineError> {
         let flushed = in_tables(trees).into_iter().max().unwrap_or(0);
         match Removals::open(self.path) {
@@ -179,7 +181,8 @@ impl<'a> Opening<'a> {
     }
 }
 
-/// Returns the removals that are still visible in the tables. This misses keys that have since been rewritten and merged.
+/// Returns the removals that are still visible in the tables. This misses keys that have since been rewritten
+/// and merged.
 pub fn removals_in_tables(
     trees: &[Tree; KEYSPACES.len()],
 ) -> impl Iterator<Item = Result<Removal, EngineError>> + use<> {
@@ -223,7 +226,9 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
     let (journal, found) = Journal::open(Directory::new(path), flushed, salt()?, take)?;
     match unreadable {
         // The batch's checksum is valid, so this is not ordinary journal damage.
-        Some(sequence) => Err(EngineError::damaged(path, format!("batch {sequence} of its journal is malformed"))),
+        Some(sequence) => {
+            Err(EngineError::damaged(path, format!("batch {sequence} of its journal is malformed")))
+        }
         None => Ok(Replay { recent, journal, found, removals, has_lost_base }),
     }
 }

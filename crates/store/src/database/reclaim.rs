@@ -1,6 +1,11 @@
-//! Reclaiming space on a full disk, by merging everything into the last level in pieces that fit in the free space.
+//! Reclaiming space on a full disk, by merging everything into the last level in pieces that fit in the free
+//! space.
 //!
-//! A deleted value only disappears when the delete reaches its table in the last level. `lsm-tree` merges a table with those it overlaps in the next level, but only if there are few of them. One table can hold thousands of deletes and overlap the entire last level, so it would be stuck forever, along with all tables above it. Everything above the last level is therefore first split into tables with narrow key ranges.
+//! A deleted value only disappears when the delete reaches its table in the last level. `lsm-tree` merges a
+//! table with those it overlaps in the next level, but only if there are few of them. One table can hold
+//! thousands of deletes and overlap the entire last level, so it would be stuck forever, along with all
+//! tables above it. Everything above the last level is therefore first split into tables with narrow key
+//! ranges.
 
 use super::lsm::{Merge, Tree};
 use super::{DatabaseState, EngineError};
@@ -25,7 +30,8 @@ impl DatabaseState {
         })
     }
 
-    /// Merges even the last few deletes into the last level. They can shadow most of the store, but each may need its own merge.
+    /// Merges even the last few deletes into the last level. They can shadow most of the store, but each may
+    /// need its own merge.
     pub fn drain_upper_levels(&self, tree: &Tree) -> Result<(), EngineError> {
         repeat_while_upper_levels_shrink(tree, || {
             self.divide_with(tree, Tree::prepare_fine_division)?;
@@ -44,13 +50,15 @@ impl DatabaseState {
         self.divide_with(tree, Tree::prepare_division)
     }
 
-    /// Merges everything above the last level into one level with narrow tables, if there is enough free space.
+    /// Merges everything above the last level into one level with narrow tables, if there is enough free
+    /// space.
     fn divide_with(
         &self,
         tree: &Tree,
         prepare: fn(&Tree, u64) -> Result<Merge, EngineError>,
     ) -> Result<(), EngineError> {
-        // Without space for the merge, every attempt would just add the dummy tables below, and fill the disk with them.
+        // Without space for the merge, every attempt would just add the dummy tables below, and fill the disk
+        // with them.
         if !self.disk_space.has_free(tree.upper_bytes().max(self.merge_bytes(tree))) {
             return Ok(());
         }
@@ -62,7 +70,8 @@ impl DatabaseState {
     }
 }
 
-/// Repeats a `round` of division and merges while it makes progress. Each round leaves smaller tables, so the next splits them into smaller parts.
+/// Repeats a `round` of division and merges while it makes progress. Each round leaves smaller tables, so the
+/// next splits them into smaller parts.
 fn repeat_while_upper_levels_shrink(
     tree: &Tree,
     round: impl Fn() -> Result<(), EngineError>,

@@ -1,8 +1,12 @@
 //! The removal log: a second record of every key whose record was removed or replaced by a tombstone.
 //!
-//! Older versions of such a record stay in older tables and batches until a merge drops them. Only the removal shadows them, so damage could resurrect a value whose tombstone every node has reaped. Repair uses this log to find those values.
+//! Older versions of such a record stay in older tables and batches until a merge drops them. Only the
+//! removal shadows them, so damage could resurrect a value whose tombstone every node has reaped. Repair uses
+//! this log to find those values.
 //!
-//! The file starts with a [`Header`]. Each entry has the batch (8 bytes), the key length (2), the key, and a crc32c (4). All numbers are little-endian. Entries are synced before the header counts them, so a file that is too short is damaged.
+//! The file starts with a [`Header`]. Each entry has the batch (8 bytes), the key length (2), the key, and a
+//! crc32c (4). All numbers are little-endian. Entries are synced before the header counts them, so a file
+//! that is too short is damaged.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
@@ -22,7 +26,8 @@ const HEADER_BYTES: u64 = 36;
 /// A shorter log is not worth pruning.
 const PRUNED_BYTES_MIN: u64 = 8 << 20;
 
-/// A log entry: the versions of `key` from batches before `sequence` were deleted or handed off to other nodes.
+/// A log entry: the versions of `key` from batches before `sequence` were deleted or handed off to other
+/// nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Removal {
     pub sequence: u64,
@@ -160,7 +165,8 @@ impl Removals {
         self.synced.fetch_max(sequence, Ordering::SeqCst);
     }
 
-    /// Makes the removals of all synced batches durable. If there are none, the file is only written to record a higher `fence` or to cover batch `needed`.
+    /// Makes the removals of all synced batches durable. If there are none, the file is only written to
+    /// record a higher `fence` or to cover batch `needed`.
     pub fn secure(&self, needed: u64, fence: u64) -> Result<(), EngineError> {
         let mut header = lock(&self.header);
         let synced = self.synced.load(Ordering::SeqCst).max(needed);
@@ -193,7 +199,8 @@ impl Removals {
             > (2 * self.bytes_after_pruning.load(Ordering::Relaxed)).max(PRUNED_BYTES_MIN)
     }
 
-    /// Rewrites the file. `entries` maps the current entries to their replacements. Afterwards, neither the entries nor the header refer to a batch after `last`. Must not be called concurrently.
+    /// Rewrites the file. `entries` maps the current entries to their replacements. Afterwards, neither the
+    /// entries nor the header refer to a batch after `last`. Must not be called concurrently.
     pub fn rewrite<I: Iterator<Item = Result<Removal, EngineError>>>(
         &self,
         last: u64,
@@ -201,7 +208,8 @@ impl Removals {
     ) -> Result<(), EngineError> {
         let old_bytes = self.header().file_bytes;
         let entries = entries(Box::new(read_entries(&self.path, old_bytes)));
-        let within = |removal: Removal| Removal { sequence: removal.sequence.min(last.saturating_add(1)), ..removal };
+        let within =
+            |removal: Removal| Removal { sequence: removal.sequence.min(last.saturating_add(1)), ..removal };
         let mut file = write_temporary(&self.path, entries.map(|entry| entry.map(within)))?;
         let mut header = lock(&self.header);
         if header.file_bytes > old_bytes {

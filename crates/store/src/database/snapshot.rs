@@ -1,4 +1,5 @@
-//! Snapshots. A snapshot contains only complete batches, and is unaffected by later writes, flushes and compactions.
+//! Snapshots. A snapshot contains only complete batches, and is unaffected by later writes, flushes and
+//! compactions.
 
 use std::iter::{self, Peekable};
 use std::ops::Bound;
@@ -48,7 +49,8 @@ impl Drop for SnapshotState {
 impl Snapshot {
     /// The first generation of `view` must be the one that receives new writes.
     pub fn of(view: &View, snapshots: &Arc<ActiveSnapshots>) -> Self {
-        // The lock keeps a batch from being partly visible, and keeps writes from dropping a value that the snapshot needs.
+        // The lock keeps a batch from being partly visible, and keeps writes from dropping a value that the
+        // snapshot needs.
         let active = view.generations[0].read();
         let sequence = active.sequence;
         snapshots.add(sequence);
@@ -86,7 +88,8 @@ impl Snapshot {
     }
 }
 
-/// Returns the upper bound of the keys that start with `prefix`. Even a scan that stops by itself needs one, because finding the next key means stepping over all deleted keys before it.
+/// Returns the upper bound of the keys that start with `prefix`. Even a scan that stops by itself needs one,
+/// because finding the next key means stepping over all deleted keys before it.
 pub fn end_of_prefix(prefix: &[u8]) -> Bound<Vec<u8>> {
     match prefix.iter().rposition(|byte| *byte < u8::MAX) {
         Some(last) => Bound::Excluded([&prefix[..last], &[prefix[last] + 1]].concat()),

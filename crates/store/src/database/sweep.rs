@@ -1,8 +1,12 @@
 //! Scans that skip the entries that earlier scans found to be removed or expired.
 //!
-//! Removed entries stay in memory and in the tables until a merge drops them, which may never happen, and `lsm-tree` can neither delete nor merge a chosen key range. A *sweep* is therefore a scan that remembers each long run of ignored entries as a *vacancy*, which later sweeps skip. A write into a vacancy splits it before the write becomes visible, so no entry is missed.
+//! Removed entries stay in memory and in the tables until a merge drops them, which may never happen, and
+//! `lsm-tree` can neither delete nor merge a chosen key range. A *sweep* is therefore a scan that remembers
+//! each long run of ignored entries as a *vacancy*, which later sweeps skip. A write into a vacancy splits it
+//! before the write becomes visible, so no entry is missed.
 //!
-//! Sweeps run concurrently and share their vacancies, so a sweep may omit an entry of its snapshot that has since been removed.
+//! Sweeps run concurrently and share their vacancies, so a sweep may omit an entry of its snapshot that has
+//! since been removed.
 //!
 //! Vacancies are kept only in memory. The [survey] finds those in the index before clients need them.
 
@@ -33,7 +37,8 @@ const RUN_MIN: u64 = 16;
 #[derive(Clone, Copy)]
 pub struct Filter {
     pub layer: Layer,
-    /// Returns the time from which an entry with this value is ignored. All filters of a layer must agree on it.
+    /// Returns the time from which an entry with this value is ignored. All filters of a layer must agree on
+    /// it.
     pub expiry: fn(&[u8]) -> Expiry,
     pub now: WallTime,
 }
@@ -65,7 +70,8 @@ pub(super) struct KeyspaceState {
 }
 
 impl Sweeps {
-    /// Removes the keys that `changes` set from all vacancies. The caller must hold the returned guard until the changes are visible, so that no sweep starts in between.
+    /// Removes the keys that `changes` set from all vacancies. The caller must hold the returned guard until
+    /// the changes are visible, so that no sweep starts in between.
     pub fn note(&self, changes: &[Change]) -> MutexGuard<'_, [KeyspaceState; KEYSPACES.len()]> {
         let mut all = lock(&self.keyspaces);
         self.survey.note(changes);
@@ -79,7 +85,8 @@ impl Sweeps {
 }
 
 impl Database {
-    /// Returns a snapshot and its entries in `range`. Entries that a [`Layer::Base`] filter has ignored may be omitted.
+    /// Returns a snapshot and its entries in `range`. Entries that a [`Layer::Base`] filter has ignored may
+    /// be omitted.
     pub fn sweep(&self, keyspace: Keyspace, range: KeyRange) -> (Snapshot, Sweep<'_>) {
         let sweep = self.sweep_with(keyspace, range, Filter::NONE);
         (sweep.snapshot.clone(), sweep)
@@ -189,7 +196,8 @@ impl Sweep<'_> {
         self.writes = self.snapshot.writes(self.keyspace, rest);
     }
 
-    /// Records the run as a vacancy if it is long enough, excluding the keys that were set since the snapshot.
+    /// Records the run as a vacancy if it is long enough, excluding the keys that were set since the
+    /// snapshot.
     fn end_run(&mut self) {
         let Some(run) = self.run.take().filter(|run| run.steps >= RUN_MIN) else { return };
         let mut all = lock(&self.sweeps.keyspaces);

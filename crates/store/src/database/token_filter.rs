@@ -1,6 +1,9 @@
-//! A filter that rules out keys without a record, so that the put of a new key does not have to check every table's filter.
+//! A filter that rules out keys without a record, so that the put of a new key does not have to check every
+//! table's filter.
 //!
-//! It is a Bloom filter over the tokens of all records. Its size is fixed, so it saves less as a node gains keys: about four in five lookups at ten million keys. It is kept only in memory, and is not used until the records that existed at startup have been added.
+//! It is a Bloom filter over the tokens of all records. Its size is fixed, so it saves less as a node gains
+//! keys: about four in five lookups at ten million keys. It is kept only in memory, and is not used until the
+//! records that existed at startup have been added.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -31,7 +34,8 @@ impl TokenFilter {
         word.fetch_or(bits, Ordering::Relaxed);
     }
 
-    /// Enables the filter. The caller must have added the key of every record that existed when the database was opened and still exists.
+    /// Enables the filter. The caller must have added the key of every record that existed when the database
+    /// was opened and still exists.
     pub fn complete(&self) {
         self.is_complete.store(true, Ordering::Release);
     }
@@ -41,7 +45,8 @@ impl TokenFilter {
         self.is_complete.load(Ordering::Acquire) && word.load(Ordering::Relaxed) & bits != bits
     }
 
-    /// Returns the word and the two bits for a key. They come from the low bits of its token, because the high bits determine the partition.
+    /// Returns the word and the two bits for a key. They come from the low bits of its token, because the
+    /// high bits determine the partition.
     fn place(&self, key: &[u8]) -> (&AtomicU64, u64) {
         let token = token_of(key);
         (&self.words[(token >> 12) as usize % WORDS], 1 << (token % 64) | 1 << ((token >> 6) % 64))

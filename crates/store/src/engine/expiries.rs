@@ -1,4 +1,7 @@
-//! The index of expiring records. Each record with an expiring value has one entry in a separate range of the `index` keyspace: [`PREFIX`], the earliest expiry, and the record's disk key. Each retained tombstone has one too. It holds the start of the retention period rather than its end, so that the period can be reconfigured.
+//! The index of expiring records. Each record with an expiring value has one entry in a separate range of the
+//! `index` keyspace: [`PREFIX`], the earliest expiry, and the record's disk key. Each retained tombstone has
+//! one too. It holds the start of the retention period rather than its end, so that the period can be
+//! reconfigured.
 
 use std::ops::Bound;
 
@@ -15,7 +18,8 @@ use crate::database::{BatchWriter, EngineError, Keyspace, end_of_prefix};
 /// No listing entry starts like this, because zeros in names are escaped.
 pub const PREFIX: &[u8] = &[0, 0];
 
-/// Set in the times of retained tombstones, so that their entries sort after every expiry that a clock can reach.
+/// Set in the times of retained tombstones, so that their entries sort after every expiry that a clock can
+/// reach.
 const WAITING: u64 = 1 << 63;
 
 pub fn expiry_entry(key: &Key, record: &Record) -> Option<Bytes> {
@@ -32,7 +36,8 @@ pub fn record_of_entry(entry: &[u8]) -> Option<&[u8]> {
 }
 
 impl Engine {
-    /// Returns the first page of [due](Record::is_due) records: expired values, then tombstones whose retention has ended.
+    /// Returns the first page of [due](Record::is_due) records: expired values, then tombstones whose
+    /// retention has ended.
     pub fn scan_expired(
         &self,
         now: WallTime,
@@ -60,7 +65,8 @@ impl Engine {
         Self::page(records, limit, |record| record.is_due(now, stamped_by))
     }
 
-    /// Migrates the entries of retained tombstones from the end of their retention period, where release 803ff86f stores them, to its start.
+    /// Migrates the entries of retained tombstones from the end of their retention period, where release
+    /// 803ff86f stores them, to its start.
     pub(super) fn move_waiting_tombstones(&self, writer: &mut BatchWriter<'_>) -> Result<(), EngineError> {
         for entry in self.db.snapshot().prefix(Keyspace::Index, PREFIX) {
             let (entry, _) = entry?;

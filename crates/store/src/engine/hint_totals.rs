@@ -1,6 +1,9 @@
-//! Hint totals per target node. They are updated in the same batch as the records, so that a start does not have to read all hints.
+//! Hint totals per target node. They are updated in the same batch as the records, so that a start does not
+//! have to read all hints.
 //!
-//! One entry in `meta` holds all totals, as three big-endian 8-byte numbers per node: its ID, the number of keys, and the size of their values. The entry is missing in data from older releases, and after a damaged record was replaced along with its hints. The next start then recounts the hints.
+//! One entry in `meta` holds all totals, as three big-endian 8-byte numbers per node: its ID, the number of
+//! keys, and the size of their values. The entry is missing in data from older releases, and after a damaged
+//! record was replaced along with its hints. The next start then recounts the hints.
 
 use std::collections::BTreeMap;
 
@@ -109,7 +112,8 @@ mod tests {
     use crate::testing::{memory_directory, new_store};
 
     cartwheel_laws::laws! {
-        /// Each commit changes one of a few keys: it writes a different value or different hints, or removes the record.
+        /// Each commit changes one of a few keys: it writes a different value or different hints, or removes
+        /// the record.
         fn stored_totals_equal_counted_totals(commits: Vec<(u8, Option<(u8, u8)>)>) -> bool {
             let (_dir, opened) = new_store(memory_directory());
             for (name, now) in commits {

@@ -1,10 +1,17 @@
 //! The index of each bucket's keys, and of the secondary index entries of their values.
 //!
-//! An [`Indexer`], a pure function supplied by the client API, determines the entries of a value. Each key also has an entry of its own. An entry's [`Visibility`] records when it expires and whether the latest version of its key has it, so the index stays valid when a bucket switches between returning all siblings and returning one value.
+//! An [`Indexer`], a pure function supplied by the client API, determines the entries of a value. Each key
+//! also has an entry of its own. An entry's [`Visibility`] records when it expires and whether the latest
+//! version of its key has it, so the index stays valid when a bucket switches between returning all siblings
+//! and returning one value.
 //!
-//! A marker records the index format, the indexer version, and the commit count at which the index was last exact. On open, it reveals whether there is no index, a different indexer built it, or a release that predates the index has changed records since. In each case, the store rebuilds the index from the records, once, before the node starts serving.
+//! A marker records the index format, the indexer version, and the commit count at which the index was last
+//! exact. On open, it reveals whether there is no index, a different indexer built it, or a release that
+//! predates the index has changed records since. In each case, the store rebuilds the index from the records,
+//! once, before the node starts serving.
 //!
-//! A newly built index has no entries for damaged records. Such a record is indexed as soon as it is rebuilt, and any entries that an existing index still has for it are removed at that point.
+//! A newly built index has no entries for damaged records. Such a record is indexed as soon as it is rebuilt,
+//! and any entries that an existing index still has for it are removed at that point.
 
 use std::ops::Bound;
 
@@ -76,7 +83,8 @@ impl Indexing {
         expiry_entry(key, record).map(|entry| (entry, Bytes::new())).into_iter().chain(of_listings).collect()
     }
 
-    /// Returns the disk keys of all index entries for a value of `key`. Entries that are too long for a disk key are logged and skipped; the client APIs reject them.
+    /// Returns the disk keys of all index entries for a value of `key`. Entries that are too long for a disk
+    /// key are logged and skipped; the client APIs reject them.
     fn disk_keys(self, key: &Key, value: &Value) -> impl Iterator<Item = Bytes> {
         let terms = match value {
             Value::Data(data) => (self.indexer)(data),
@@ -100,7 +108,8 @@ impl Engine {
         RecordChange { key, before, now, .. }: &RecordChange,
     ) {
         // If only the hints have changed, the index entries stay the same.
-        let [old, new] = [before, now].map(|record| record.as_ref().map(|record| (&record.siblings, record.stamp)));
+        let [old, new] =
+            [before, now].map(|record| record.as_ref().map(|record| (&record.siblings, record.stamp)));
         if old == new {
             return;
         }
@@ -115,7 +124,8 @@ impl Engine {
         }
     }
 
-    /// Removes the index entries of a damaged record. Only the index still has them, so this scans all of the bucket's entries and all expiries.
+    /// Removes the index entries of a damaged record. Only the index still has them, so this scans all of the
+    /// bucket's entries and all expiries.
     pub(super) fn unindex_entries(&self, batch: &mut Batch, key: &Key) -> Result<(), EngineError> {
         let prefix = index_prefix(&[key.bucket_type(), key.bucket()]);
         for entry in self.db.snapshot().prefix(Keyspace::Index, &prefix) {
@@ -311,8 +321,8 @@ impl PageBuilder {
     }
 }
 
-/// Returns a position after all entries of a bucket, and before the next bucket. Each part of a disk key ends with the
-/// bytes 00 01.
+/// Returns a position after all entries of a bucket, and before the next bucket. Each part of a disk key ends
+/// with the bytes 00 01.
 fn end_of_bucket(bucket_type: &[u8], bucket: &[u8]) -> Vec<u8> {
     let mut position = index_prefix(&[bucket_type, bucket]).to_vec();
     if let Some(end) = position.last_mut() {

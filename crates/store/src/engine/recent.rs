@@ -1,4 +1,5 @@
-//! A cache of decoded records that were recently read or overwritten. A hit needs neither a database lookup nor a checksum.
+//! A cache of decoded records that were recently read or overwritten. A hit needs neither a database lookup
+//! nor a checksum.
 
 use std::sync::Mutex;
 
@@ -122,9 +123,11 @@ impl State {
     }
 }
 
-/// Copies a record and its values, or returns `None` if that would be slow. The values of a freshly written record are slices of a network buffer, and would keep the entire buffer alive.
+/// Copies a record and its values, or returns `None` if that would be slow. The values of a freshly written
+/// record are slices of a network buffer, and would keep the entire buffer alive.
 ///
-/// A single value is not copied. It becomes a slice of `encoded`, which is barely larger and which the database keeps in memory anyway.
+/// A single value is not copied. It becomes a slice of `encoded`, which is barely larger and which the
+/// database keeps in memory anyway.
 fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
     // A large value owns its bytes, and the next change needs it decoded.
     if has_large_value(&record.siblings) {

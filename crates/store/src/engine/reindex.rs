@@ -12,7 +12,8 @@ use super::{Engine, HINT_TOTALS, decode_stored, hint_key, token_range};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Tokens, contains, token_of};
 
 impl Engine {
-    /// Removes the records within `tokens` that had been deleted but have reappeared, and returns how many there were. Their indexes must be rebuilt next.
+    /// Removes the records within `tokens` that had been deleted but have reappeared, and returns how many
+    /// there were. Their indexes must be rebuilt next.
     pub fn remove_uncovered(&self, tokens: &[Tokens]) -> Result<usize, EngineError> {
         let mut removed = BTreeSet::new();
         let mut writer = BatchWriter::new(&self.db, Batch::default());
@@ -25,7 +26,8 @@ impl Engine {
         writer.finish().map(|()| removed.len())
     }
 
-    /// Rebuilds the entries of all indexes for the keys within `tokens`. Scans every index, but only those records.
+    /// Rebuilds the entries of all indexes for the keys within `tokens`. Scans every index, but only those
+    /// records.
     pub fn rebuild_indexes(&self, tokens: &[Tokens]) -> Result<(), EngineError> {
         let snapshot = self.db.snapshot();
         let mut writer = BatchWriter::new(&self.db, Batch::default());

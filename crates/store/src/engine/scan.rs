@@ -28,12 +28,14 @@ pub struct PartitionStats {
     /// Records with hints for other nodes.
     pub hinted: u64,
     pub bytes: u64,
-    /// The root of the partition's Merkle tree, or `None` if the tree is incomplete. Two nodes with the same versions of the same keys have the same root.
+    /// The root of the partition's Merkle tree, or `None` if the tree is incomplete. Two nodes with the same
+    /// versions of the same keys have the same root.
     pub root: Option<TreeHash>,
 }
 
 impl Engine {
-    /// Returns the keys in the given leaves of `partition`, each with the digest of its versions. Fails if they do not fit in one message.
+    /// Returns the keys in the given leaves of `partition`, each with the digest of its versions. Fails if
+    /// they do not fit in one message.
     pub fn leaf_keys(
         &self,
         partition: Partition,
@@ -46,7 +48,9 @@ impl Engine {
         let mut keys = Vec::new();
         let mut previous: Option<(Token, Peekable<Writes>)> = None;
         for (first, last) in yielding(tokens) {
-            // A seek reads a block from every table. A node that fetches a partition requests its non-empty leaves in order, so the previous leaf's scan is usually already at the right record. The scan includes removed records, because looking for the next live one could run far past the leaf.
+            // A seek reads a block from every table. A node that fetches a partition requests its non-empty
+            // leaves in order, so the previous leaf's scan is usually already at the right record. The scan
+            // includes removed records, because looking for the next live one could run far past the leaf.
             let mut records = previous
                 .take()
                 .filter(|(read_until, _)| *read_until < first)
@@ -72,7 +76,8 @@ impl Engine {
         Ok(keys)
     }
 
-    /// Returns the keys after `after` that have a hint for `home`, with their versions, in key order. Stops at `limit` keys, or once their values reach [`HINT_PAGE_BYTES_MAX`].
+    /// Returns the keys after `after` that have a hint for `home`, with their versions, in key order. Stops
+    /// at `limit` keys, or once their values reach [`HINT_PAGE_BYTES_MAX`].
     pub fn scan_hints(
         &self,
         home: NodeId,
@@ -129,11 +134,13 @@ impl Engine {
                 .and_then(|encoded| decode_stored(&disk_key, encoded)))
         });
         let records = records.map(|found| found.map_err(|error| self.read_failed(&error)));
-        // The index can have stale entries if an older release did not update it, so the record has the final say.
+        // The index can have stale entries if an older release did not update it, so the record has the final
+        // say.
         Self::page(records, limit, Record::is_reapable)
     }
 
-    /// Returns a page of the first readable `records` that match `is_wanted`. A page is limited by count and by size, but always has room for one record.
+    /// Returns a page of the first readable `records` that match `is_wanted`. A page is limited by count and
+    /// by size, but always has room for one record.
     pub(super) fn page(
         records: impl Iterator<Item = Result<Option<(Key, Record)>, StorageError>>,
         limit: u32,
@@ -153,7 +160,8 @@ impl Engine {
         Ok(page)
     }
 
-    /// Returns the digest of each key's versions, and whether it has hints. The node may then agree to reap the keys, so their removals are made durable first.
+    /// Returns the digest of each key's versions, and whether it has hints. The node may then agree to reap
+    /// the keys, so their removals are made durable first.
     pub fn names(&self, keys: &[Key]) -> Result<Vec<RecordSummary>, StorageError> {
         let name = |record: Record| RecordSummary {
             digest: (!record.siblings.is_empty()).then(|| record.siblings.digest()),
@@ -175,7 +183,10 @@ impl Engine {
         Ok(occupied)
     }
 
-    /// Returns whether `partition` has any records. A complete Merkle tree answers this without a read, whereas a seek in a partition that was handed off steps over all its deleted records until merges have dropped them. A tree omits only records that are damaged or have no versions, and those have nothing to hand off.
+    /// Returns whether `partition` has any records. A complete Merkle tree answers this without a read,
+    /// whereas a seek in a partition that was handed off steps over all its deleted records until merges have
+    /// dropped them. A tree omits only records that are damaged or have no versions, and those have nothing
+    /// to hand off.
     fn is_occupied(&self, partition: Partition) -> Result<bool, StorageError> {
         if let Ok(root) = self.tree_hashes(partition, &[TreeNode::ROOT]) {
             return Ok(root != [TreeHash::default()]);

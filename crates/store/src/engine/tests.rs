@@ -87,7 +87,8 @@ fn largest_file(dir: PathBuf) -> Option<(u64, PathBuf)> {
     entries.filter_map(|path| if path.is_dir() { largest_file(path) } else { size(path) }).max()
 }
 
-/// Creates a directory with [`KEYS`] records, and flips one bit at each of `places` in the largest table of `keyspace`. `places` are percentages of the table's length. Returns the directory and its store ID.
+/// Creates a directory with [`KEYS`] records, and flips one bit at each of `places` in the largest table of
+/// `keyspace`. `places` are percentages of the table's length. Returns the directory and its store ID.
 fn create_damaged_directory(
     record: impl Fn(u64) -> Record,
     keyspace: &str,
@@ -121,8 +122,9 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
         let (dir, store) = create_damaged_directory(record, "records", places);
         let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
         let (sender, done) = mpsc::channel();
-        let store_that_fails =
-            opened.start(PARTITIONS, move |done| done.into_iter().for_each(|completion| drop(sender.send(completion))));
+        let store_that_fails = opened.start(PARTITIONS, move |done| {
+            done.into_iter().for_each(|completion| drop(sender.send(completion)))
+        });
         let is_reported = done.iter().any(|completion| completion == StorageCompletion::SyncFailed);
         assert!(is_reported, "the scrub finds damage that no request has read");
         drop(store_that_fails);
@@ -143,7 +145,8 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
     }
 }
 
-/// The values are in one table, and their removals are in the journal or a later table, which `damage` destroys.
+/// The values are in one table, and their removals are in the journal or a later table, which `damage`
+/// destroys.
 fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Path)) {
     let (dir, opened) = new_store(testing::directory());
     let engine = &opened.engine;
@@ -161,8 +164,9 @@ fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Pat
     let open = || Store::open(dir.path(), &identity());
     let opened =
         open().or_else(|_| Store::rebuild(dir.path(), &identity()).and_then(|_| open())).expect("repaired");
-    let is_found =
-        |n: &u64| opened.engine.read(&key(*n)).expect("readable").is_some_and(|record| record.siblings.is_found());
+    let is_found = |n: &u64| {
+        opened.engine.read(&key(*n)).expect("readable").is_some_and(|record| record.siblings.is_found())
+    };
     assert_eq!(
         Vec::from_iter((0..40).filter(is_found)),
         Vec::from_iter([11, 13, 15, 17].into_iter().chain(19..40))
@@ -217,8 +221,8 @@ fn listing_leaf_keys_skips_the_removed_records_between_leaves() {
     assert!(steps < 10, "{steps} steps");
 }
 
-/// An index with a gap would hide existing records: their hints would never be delivered, and tombstones would stay
-/// forever.
+/// An index with a gap would hide existing records: their hints would never be delivered, and tombstones
+/// would stay forever.
 #[test]
 fn a_damaged_index_is_rebuilt_from_the_records() {
     for keyspace in ["hints", "tombstones"] {
@@ -268,7 +272,8 @@ fn a_copy_is_made_again_if_the_damaged_engine_is_still_in_place() {
     assert_eq!((records, gaps), copied);
 }
 
-/// Replacing a damaged record scans the entire hint index. If the next start did not find the damage, the core would replace the record again and the store would fail again.
+/// Replacing a damaged record scans the entire hint index. If the next start did not find the damage, the
+/// core would replace the record again and the store would fail again.
 #[test]
 fn a_start_looks_for_damage_that_a_commit_has_hit() {
     let (dir, _) = create_damaged_directory(hint_or_tombstone, "hints", &[33]);
@@ -276,7 +281,8 @@ fn a_start_looks_for_damage_that_a_commit_has_hit() {
     let disk_key = encode_key(&key(1)).to_vec();
     opened.tamper("records", |records| records.get_mut(&disk_key).expect("stored")[20] ^= 1);
     let (sender, done) = mpsc::channel();
-    let store = opened.start(PARTITIONS, move |done| done.into_iter().for_each(|completion| drop(sender.send(completion))));
+    let store = opened
+        .start(PARTITIONS, move |done| done.into_iter().for_each(|completion| drop(sender.send(completion))));
     let store = store.expect("threads");
     let update = Update::Salvage { siblings: Siblings::default(), policy: Policy::KeepSiblings };
     store.submit(StorageRequest { ticket: Ticket(1), op: StorageOp::Apply { key: key(1), update } });
@@ -382,14 +388,16 @@ fn a_backup_cannot_have_the_suffix_of_incomplete_backups() {
     opened.engine.back_up(&backups.path().join("partial")).expect("another name");
 }
 
-/// Returns the disk space used by the journal in the data directory `dir`: the size of the engine's files outside the keyspace directories.
+/// Returns the disk space used by the journal in the data directory `dir`: the size of the engine's files
+/// outside the keyspace directories.
 fn journal_bytes(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir.join("engine")).expect("a directory");
     let sizes = entries.map(|entry| entry.expect("an entry").metadata().expect("metadata"));
     sizes.filter(Metadata::is_file).map(|file| file.blocks() * 512).sum()
 }
 
-/// The engine keeps in memory everything that is in its journal but not in its tables, so a backup must bypass the journal.
+/// The engine keeps in memory everything that is in its journal but not in its tables, so a backup must
+/// bypass the journal.
 #[test]
 fn a_backup_has_an_empty_journal_and_accepts_later_writes() {
     let (dir, opened) = new_store(testing::directory());

@@ -1,4 +1,5 @@
-//! The tombstone index. A directory from a release that lacked it gets one when it is opened. The completion marker is written last, so if a crash or a damaged block interrupts the build, the next start tries again.
+//! The tombstone index. A directory from a release that lacked it gets one when it is opened. The completion
+//! marker is written last, so if a crash or a damaged block interrupts the build, the next start tries again.
 
 use cartwheel_core::internal::Record;
 
@@ -16,19 +17,23 @@ pub fn index_tombstone(batch: &mut Batch, disk_key: &[u8], RecordChange { before
     }
 }
 
-/// Adds a tombstone to the index. This also rewrites the record, because an entry in this index marks all earlier batches of its key as removed.
+/// Adds a tombstone to the index. This also rewrites the record, because an entry in this index marks all
+/// earlier batches of its key as removed.
 pub fn reindex_tombstone(batch: &mut Batch, disk_key: Slice, encoded: Slice) {
     batch.insert(Keyspace::Records, disk_key.clone(), encoded);
     batch.insert(Keyspace::Tombstones, disk_key, []);
 }
 
 impl Engine {
-    /// Builds the index if it is incomplete. A failure is logged, and the next start tries again. Until then, tombstones that are missing from the index are not reaped.
+    /// Builds the index if it is incomplete. A failure is logged, and the next start tries again. Until then,
+    /// tombstones that are missing from the index are not reaped.
     pub fn complete_tombstones(&self) {
         match self.build_tombstones() {
             Ok(0) => {}
             Ok(found) => tracing::info!(found, "built the tombstone index"),
-            Err(error) => tracing::error!(%error, "the tombstone index is incomplete; unindexed tombstones are kept"),
+            Err(error) => {
+                tracing::error!(%error, "the tombstone index is incomplete; unindexed tombstones are kept")
+            }
         }
     }
 

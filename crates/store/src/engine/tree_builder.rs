@@ -1,4 +1,5 @@
-//! Incremental building of the [Merkle trees](crate::trees) from the stored records, a few records at a time so that the worker can serve requests in between. The builder also fills the database's token filter.
+//! Incremental building of the [Merkle trees](crate::trees) from the stored records, a few records at a time
+//! so that the worker can serve requests in between. The builder also fills the database's token filter.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +24,8 @@ pub struct TreeBuilder {
 }
 
 impl TreeBuilder {
-    /// Reads up to `records_max` records, and returns `true` if there may be more to do. After an error, the next step moves on to another partition, and comes back to the unreadable one later.
+    /// Reads up to `records_max` records, and returns `true` if there may be more to do. After an error, the
+    /// next step moves on to another partition, and comes back to the unreadable one later.
     pub fn step(&mut self, engine: &Engine, records_max: usize) -> Result<bool, StorageError> {
         let Some(trees) = engine.trees.get().filter(|_| !engine.is_fenced()) else { return Ok(false) };
         let began = Instant::now();

@@ -34,7 +34,9 @@ impl Visibility {
         match (self.of_any, self.of_latest) {
             (Expiry::NEVER, Some(Expiry::NEVER)) => Bytes::new(),
             (Expiry::NEVER, None) => Bytes::from_static(HIDDEN),
-            (any, latest) => [any].into_iter().chain(latest).flat_map(|expiry| expiry.0.0.to_be_bytes()).collect(),
+            (any, latest) => {
+                [any].into_iter().chain(latest).flat_map(|expiry| expiry.0.0.to_be_bytes()).collect()
+            }
         }
     }
 

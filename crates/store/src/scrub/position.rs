@@ -1,4 +1,5 @@
-//! The scrub's position, saved in `engine/scrub` so that it resumes after a restart. If that file is unreadable, the scrub starts over.
+//! The scrub's position, saved in `engine/scrub` so that it resumes after a restart. If that file is
+//! unreadable, the scrub starts over.
 
 use std::cmp::Reverse;
 use std::fs;
@@ -9,7 +10,8 @@ use crate::state_file::StateFile;
 
 const FILE: &str = "scrub";
 
-/// The next table to check. A scrub visits positions in descending order, so tables written in the meantime do not prolong it.
+/// The next table to check. A scrub visits positions in descending order, so tables written in the meantime
+/// do not prolong it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     keyspace: u64,
@@ -40,7 +42,8 @@ impl Position {
     }
 }
 
-/// Returns the keyspace, number and size of the tables that a scrub checks when it starts at `from`, in scrub order.
+/// Returns the keyspace, number and size of the tables that a scrub checks when it starts at `from`, in scrub
+/// order.
 pub fn remaining(mut tables: Vec<(Keyspace, u64, u64)>, from: Option<Position>) -> Vec<(Keyspace, u64, u64)> {
     tables.retain(|(keyspace, table, _)| from.is_none_or(|from| Position::of(*keyspace, *table) <= from));
     tables.sort_by_key(|(keyspace, table, _)| Reverse(Position::of(*keyspace, *table)));

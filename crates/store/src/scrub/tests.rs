@@ -24,7 +24,8 @@ fn start(opened: OpenedStore, interval: Duration, bytes_per_second: u64) -> Stor
     opened.start(8, drop).expect("started")
 }
 
-/// Stops a store while its scrub is reading the only record table. Returns the size of that table, and of all tables.
+/// Stops a store while its scrub is reading the only record table. Returns the size of that table, and of all
+/// tables.
 fn interrupt_scrub(dir: &Path) -> (u64, u64) {
     let opened = open(dir);
     let mut batch = Batch::default();

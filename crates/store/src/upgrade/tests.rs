@@ -1,4 +1,5 @@
-//! Tests of the upgrade from the first release, which stored its data with fjall. The data must be complete afterwards, even if the upgrade was interrupted, and damage in the old journal must be reported.
+//! Tests of the upgrade from the first release, which stored its data with fjall. The data must be complete
+//! afterwards, even if the upgrade was interrupted, and damage in the old journal must be reported.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -29,7 +30,9 @@ fn unpack(archive: &str) -> TempDir {
     dir
 }
 
-/// Unpacks a database, and returns it with its expected contents. fjall 3.1.13 wrote each round below as one batch, and flushed the records after rounds 99, 199 and 299. It pads its journal with zeros, which the archive omits.
+/// Unpacks a database, and returns it with its expected contents. fjall 3.1.13 wrote each round below as one
+/// batch, and flushed the records after rounds 99, 199 and 299. It pads its journal with zeros, which the
+/// archive omits.
 fn unpack_fjall_database() -> (TempDir, Content) {
     let dir = unpack("src/upgrade/fjall.tar.gz");
     let journal = fs::File::options().write(true).open(dir.path().join("0.jnl"));
@@ -49,7 +52,8 @@ fn unpack_fjall_database() -> (TempDir, Content) {
     (dir, content)
 }
 
-/// Converts a database and opens the result. Returns whether all synced batches were readable, and the contents.
+/// Converts a database and opens the result. Returns whether all synced batches were readable, and the
+/// contents.
 fn convert_and_open(from: &Path) -> (bool, Content) {
     let to = TempDir::new().expect("a directory");
     let is_intact = format_1::convert(from, to.path()).expect("converted");
@@ -69,7 +73,8 @@ fn tables_and_journal_are_converted() {
 /// Returns the last file of the old journal, and the length of its content.
 fn last_journal_file(database: &Path) -> (PathBuf, usize) {
     let files = fs::read_dir(database).expect("a directory").map(|entry| entry.expect("an entry").path());
-    let journal = files.filter(|path| path.extension().is_some_and(|extension| extension == "jnl")).max().expect("one");
+    let journal =
+        files.filter(|path| path.extension().is_some_and(|extension| extension == "jnl")).max().expect("one");
     let bytes = fs::read(&journal).expect("readable");
     (journal, bytes.iter().rposition(|byte| *byte != 0).expect("written") + 1)
 }

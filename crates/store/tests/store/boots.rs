@@ -1,4 +1,5 @@
-//! Tests of the values that the core gets on each start: the store ID, the boot count, and the earliest boot since which every stop was clean.
+//! Tests of the values that the core gets on each start: the store ID, the boot count, and the earliest boot
+//! since which every stop was clean.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +9,8 @@ use tempfile::TempDir;
 
 use crate::support::{TestStore, copy, identity, key, new_store, open, put, start};
 
-/// Opens the store and drops it, simulating a crash. Returns the store ID, the boot count, and `continuous_since`.
+/// Opens the store and drops it, simulating a crash. Returns the store ID, the boot count, and
+/// `continuous_since`.
 fn boot(dir: &Path) -> (u64, u64, u64) {
     let opened = open(dir);
     (opened.store.0, opened.number, opened.continuous_since)

@@ -61,7 +61,11 @@ fn a_corrupt_record_is_replaced_only_by_the_state_of_the_other_homes() {
         store.write(&key("alice"), update);
         let held = store.read(&key("alice")).expect("readable again");
         assert_eq!(values(&held), found.into_iter().collect::<Vec<_>>());
-        assert_eq!(store.keys_with_hint_for(HOME), [key("bob")], "the damaged record's hint is removed with it");
+        assert_eq!(
+            store.keys_with_hint_for(HOME),
+            [key("bob")],
+            "the damaged record's hint is removed with it"
+        );
         let roots = store.roots();
         store.close();
         assert_eq!(start(dir.path()).roots(), roots, "the tree matches the stored records");

@@ -1,4 +1,7 @@
-//! Simulated power cuts of the real store. A trace records what a running store has written, synced and reported as durable. From that trace, the test creates images of the directory after a power cut, opens each one, and compares it with what was reported. Some images are then written to and lose power again, even during recovery. The recorded processes are also killed, and their system calls are made to fail.
+//! Simulated power cuts of the real store. A trace records what a running store has written, synced and
+//! reported as durable. From that trace, the test creates images of the directory after a power cut, opens
+//! each one, and compares it with what was reported. Some images are then written to and lose power again,
+//! even during recovery. The recorded processes are also killed, and their system calls are made to fail.
 //!
 //! The environment variable `CARTWHEEL_CRASH_IMAGES` sets the number of images, for example to 10000.
 
@@ -66,7 +69,9 @@ fn synced_updates_survive_a_power_cut_after_errors_of_the_disk() {
     });
 }
 
-/// Records several processes that use one directory in turn, cuts the power at random points, and checks the resulting directories. The first process syncs `tickets` tickets. `draw_faults` returns the disk errors for the next process, in strace syntax.
+/// Records several processes that use one directory in turn, cuts the power at random points, and checks the
+/// resulting directories. The first process syncs `tickets` tickets. `draw_faults` returns the disk errors
+/// for the next process, in strace syntax.
 fn try_images(
     tickets: u64,
     images_per_recording: usize,
@@ -75,7 +80,8 @@ fn try_images(
     require_strace();
     // If the test fails, its log shows what damage the store found.
     _ = tracing_subscriber::fmt().with_test_writer().with_max_level(tracing::Level::WARN).try_init();
-    let images = std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |value| value.parse().expect("a number"));
+    let images =
+        std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |value| value.parse().expect("a number"));
     let mut last: Option<Image> = None;
     for round in 0..images.div_ceil(images_per_recording) {
         let mut random = RandomSource(round as u64 ^ 1 << 32);
@@ -109,13 +115,14 @@ fn try_images(
     }
 }
 
-/// A keyspace gets a new list of tables, but its directory cannot be synced. The next process reads the new list, and deletes
-/// everything that is not in it.
+/// A keyspace gets a new list of tables, but its directory cannot be synced. The next process reads the new
+/// list, and deletes everything that is not in it.
 #[test]
 #[ignore = "second tier: needs strace"]
 fn a_list_of_tables_is_durable_before_older_ones_are_deleted() {
     require_strace();
-    // At these syncs, the flush thread has just replaced the table list of one of the keyspaces. A process sometimes exits in the middle of a call, so there are several attempts.
+    // At these syncs, the flush thread has just replaced the table list of one of the keyspaces. A process
+    // sometimes exits in the middle of a call, so there are several attempts.
     for number in [14, 21, 28].repeat(3) {
         let dir = temporary_directory();
         let mut recording = Recording::of(dir.path(), Promises::default(), 300, None);

@@ -1,4 +1,6 @@
-//! Damage to one file of a closed data directory: a flipped bit, a zeroed page, or a truncation. The node must start, and must have every record that the damage did not hit. If any are missing, the store must have a new ID.
+//! Damage to one file of a closed data directory: a flipped bit, a zeroed page, or a truncation. The node
+//! must start, and must have every record that the damage did not hit. If any are missing, the store must
+//! have a new ID.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,7 +26,8 @@ use crate::support::{
 const KEYS: u64 = 90;
 const PAGE: usize = 4096;
 
-/// Creates a directory with records in both the tables and the journal, and returns it with its store ID and the records.
+/// Creates a directory with records in both the tables and the journal, and returns it with its store ID and
+/// the records.
 fn create_filled_directory() -> (TempDir, u64, BTreeMap<Key, Siblings>) {
     let dir = temporary_directory();
     let mut held = BTreeMap::new();
@@ -72,7 +75,8 @@ struct Restart {
     missing: usize,
 }
 
-/// Counts the records that the store does not return or list. An error means that the store has failed and must be restarted.
+/// Counts the records that the store does not return or list. An error means that the store has failed and
+/// must be restarted.
 fn count_missing(store: &TestStore, held: &BTreeMap<Key, Siblings>) -> Result<usize, StorageError> {
     let mut missing = 0;
     for (key, siblings) in held {
@@ -110,7 +114,8 @@ fn count_missing(store: &TestStore, held: &BTreeMap<Key, Siblings>) -> Result<us
     Ok(missing + all.into_iter().map(|(found, wanted)| wanted.abs_diff(found)).sum::<usize>())
 }
 
-/// Submits a request, and returns its completion. The store may report a failure after that, which is ignored here.
+/// Submits a request, and returns its completion. The store may report a failure after that, which is ignored
+/// here.
 fn submit_one(store: &TestStore, op: StorageOp) -> StorageCompletion {
     store.submit(op);
     store.receive().remove(0)
@@ -139,7 +144,8 @@ fn damage_each_file(name: &str, damages: impl Fn(&[u8]) -> Vec<Vec<u8>>) {
                 "{} records are missing, but the store has kept its id",
                 found.missing
             );
-            // In a small table, a single block can hold all keys. In the journal, each page holds a batch with one key.
+            // In a small table, a single block can hold all keys. In the journal, each page holds a batch
+            // with one key.
             let is_of_journal =
                 path.extension().is_some_and(|extension| extension == "wal") && damaged.len() == intact.len();
             assert!(
@@ -154,7 +160,8 @@ fn damage_each_file(name: &str, damages: impl Fn(&[u8]) -> Vec<Vec<u8>>) {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_flipped_bit_is_reported_or_harmless() {
-    // In a small file, flipping a bit in every third byte hits every field. `just ci-full` flips more bits in large files.
+    // In a small file, flipping a bit in every third byte hits every field. `just ci-full` flips more bits in
+    // large files.
     let flips: usize =
         std::env::var("CARTWHEEL_FLIPS_PER_FILE").map_or(10, |value| value.parse().expect("a number"));
     damage_each_file("bit", |intact| {

@@ -105,7 +105,8 @@ fn siblings_of(node: u64) -> Siblings {
     Siblings::from_versions((1..=SIBLINGS_MAX as u64).map(version).collect())
 }
 
-/// If a primary replica could not store the siblings that the others have accepted, they would never converge.
+/// If a primary replica could not store the siblings that the others have accepted, they would never
+/// converge.
 #[test]
 #[ignore = "second tier: slow"]
 fn the_siblings_of_many_coordinators_fit_into_one_record() {

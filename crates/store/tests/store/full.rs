@@ -69,7 +69,8 @@ fn a_full_disk_accepts_deletes_which_free_space() {
     assert_eq!(store.tombstones().len() as u64, KEYS);
 }
 
-/// A process is killed before its last sync, and the next one starts on a full disk. The last write is readable, but may exist only in the page cache.
+/// A process is killed before its last sync, and the next one starts on a full disk. The last write is
+/// readable, but may exist only in the page cache.
 #[test]
 fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
     let dir = temporary_directory();

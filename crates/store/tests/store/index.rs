@@ -1,4 +1,5 @@
-//! The index must match the records. Expected results come from [`Scan::of`], a pure function of all stored records.
+//! The index must match the records. Expected results come from [`Scan::of`], a pure function of all stored
+//! records.
 
 use std::collections::BTreeMap;
 use std::path::Path;

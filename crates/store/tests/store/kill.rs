@@ -1,4 +1,5 @@
-//! Tests that kill a real process with `kill -9` at several points. Everything that it reported as durable must survive.
+//! Tests that kill a real process with `kill -9` at several points. Everything that it reported as durable
+//! must survive.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;

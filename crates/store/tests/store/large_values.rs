@@ -27,7 +27,8 @@ fn find_in_journal(dir: &Path, text: &str) -> Vec<(PathBuf, usize)> {
     let mut found = Vec::new();
     for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "wal")) {
         let bytes = fs::read(&file).expect("readable");
-        let positions = bytes.windows(text.len()).enumerate().filter(|(_, window)| *window == text.as_bytes());
+        let positions =
+            bytes.windows(text.len()).enumerate().filter(|(_, window)| *window == text.as_bytes());
         found.extend(positions.map(|(at, _)| (file.clone(), at)));
     }
     found.sort();
@@ -84,7 +85,8 @@ fn scans_and_tables_have_the_full_set() {
     assert!(!store.read(&key("set")).expect("readable").is_found());
 }
 
-/// Creates a set with enough later elements for two chains, and flips a bit at each position that `choose` returns. Returns how many elements survive.
+/// Creates a set with enough later elements for two chains, and flips a bit at each position that `choose`
+/// returns. Returns how many elements survive.
 fn elements_after_damage(choose: impl Fn(&Path) -> Vec<(PathBuf, usize)>) -> usize {
     let dir = temporary_directory();
     let opened = open(dir.path());

@@ -131,7 +131,10 @@ fn partition_stats_count_the_records_of_each_partition() {
     let partition_stats = inspector.partition_stats().expect("readable");
     assert_eq!(partition_stats.len(), PARTITIONS as usize);
     let total = |of: fn(&PartitionStats) -> u64| partition_stats.iter().map(of).sum::<u64>();
-    assert_eq!([total(|stats| stats.records), total(|stats| stats.hinted), total(|stats| stats.bytes)], [41, 1, 164]);
+    assert_eq!(
+        [total(|stats| stats.records), total(|stats| stats.hinted), total(|stats| stats.bytes)],
+        [41, 1, 164]
+    );
     handle.close().expect("a clean stop");
     assert_eq!(
         inspector.partition_stats(),

@@ -61,7 +61,8 @@ fn nothing_happens_before_a_step_and_one_sync_covers_all_queued_updates() {
     let applied = store.done();
     assert!(applied.iter().all(|done| matches!(done, StorageCompletion::Applied { .. })), "{applied:?}");
     assert_eq!(applied.len(), 3);
-    // This update is queued after the commit, so it is not in the same batch and is applied only after the sync.
+    // This update is queued after the commit, so it is not in the same batch and is applied only after the
+    // sync.
     store.submit(4, apply(4));
     assert!(store.step());
     assert_eq!(store.done(), [StorageCompletion::Synced { through: Ticket(3) }]);

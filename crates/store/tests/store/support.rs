@@ -116,7 +116,9 @@ pub fn add(request: u64, elements: impl IntoIterator<Item = String>) -> Update {
 
 pub fn elements(siblings: &Siblings) -> BTreeSet<String> {
     match MergedValue::of_any(siblings).as_ref().map(|value| value.state()) {
-        Some(State::Set(set)) => set.elements().map(|element| String::from_utf8_lossy(element).into_owned()).collect(),
+        Some(State::Set(set)) => {
+            set.elements().map(|element| String::from_utf8_lossy(element).into_owned()).collect()
+        }
         _ => BTreeSet::new(),
     }
 }
@@ -252,10 +254,7 @@ impl TestStore {
         loop {
             let page = self.page(scan(after, limit));
             assert!(page.records.len() <= limit as usize, "{} records", page.records.len());
-            assert!(
-                page.next.is_none() || !page.records.is_empty(),
-                "only the last page may be empty"
-            );
+            assert!(page.next.is_none() || !page.records.is_empty(), "only the last page may be empty");
             keys.extend(page.records.into_iter().map(|(key, _)| key));
             after = page.next;
             pages += 1;

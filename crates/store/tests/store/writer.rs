@@ -1,4 +1,7 @@
-//! A program that writes until it is killed or its store fails, and a check of everything it reported. Every update reported as synced must exist, including additions to large sets. The tombstone index must contain exactly the tombstones. The cluster state must be one that was saved, and no older than the last one reported.
+//! A program that writes until it is killed or its store fails, and a check of everything it reported. Every
+//! update reported as synced must exist, including additions to large sets. The tombstone index must contain
+//! exactly the tombstones. The cluster state must be one that was saved, and no older than the last one
+//! reported.
 //!
 //! The program is this test binary. An environment variable tells it to write instead of running the tests.
 
@@ -35,7 +38,8 @@ const TICKETS_PER_SET: u64 = 200;
 /// The cap on the memory for new writes. It is small, to cause flushes and merges.
 const MEMORY_MAX: u64 = 64 << 10;
 
-/// Returns the command that runs the program in `dir`, under the command line `tracer` if that is not empty. The program exits after `last` tickets have been synced.
+/// Returns the command that runs the program in `dir`, under the command line `tracer` if that is not empty.
+/// The program exits after `last` tickets have been synced.
 pub fn program(dir: &Path, tracer: &[&OsStr], last: u64) -> Command {
     let this = std::env::current_exe().expect("this binary");
     let arguments = [this.as_os_str(), "--exact".as_ref(), TEST.as_ref(), "--nocapture".as_ref()];
@@ -110,12 +114,15 @@ impl Promises {
                 }
                 let siblings = store.read(&key(&name)).expect("readable");
                 let expected = if is_delete(ticket) { vec![] } else { vec![name.clone()] };
-                assert!(!siblings.is_empty() && values(&siblings) == expected, "{name} of {through} is missing");
+                assert!(
+                    !siblings.is_empty() && values(&siblings) == expected,
+                    "{name} of {through} is missing"
+                );
             }
             let candidates = (1..=through + IN_FLIGHT).map(|ticket| key(&name(*boot, ticket)));
-            tombstones.extend(
-                candidates.filter(|key| store.read(key).is_ok_and(|siblings| !siblings.is_empty() && !siblings.is_found())),
-            );
+            tombstones.extend(candidates.filter(|key| {
+                store.read(key).is_ok_and(|siblings| !siblings.is_empty() && !siblings.is_found())
+            }));
         }
         tombstones.sort();
         let all_tombstones = store.tombstones();
@@ -154,7 +161,8 @@ fn name(boot: u64, ticket: u64) -> String {
     format!("{boot}-{ticket}")
 }
 
-/// Keeps writes in flight and reports each synced ticket up to `last`, then exits as if killed. Also exits if the store fails or cannot be opened, because a node would then reopen it.
+/// Keeps writes in flight and reports each synced ticket up to `last`, then exits as if killed. Also exits if
+/// the store fails or cannot be opened, because a node would then reopen it.
 fn write(dir: &Path, last: u64) -> ! {
     let Ok(opened) = Store::open(dir, &identity()) else { std::process::exit(0) };
     opened.set_memory_max(MEMORY_MAX);

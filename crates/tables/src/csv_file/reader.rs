@@ -142,7 +142,8 @@ impl Reader {
     }
 }
 
-/// Decodes UTF-8, falling back to Latin-1. Excel's plain CSV uses a Windows code page. Latin-1 is right for most of western Europe, and keeps distinct strings distinct everywhere else.
+/// Decodes UTF-8, falling back to Latin-1. Excel's plain CSV uses a Windows code page. Latin-1 is right for
+/// most of western Europe, and keeps distinct strings distinct everywhere else.
 fn decode(bytes: &[u8]) -> String {
     str::from_utf8(bytes).map_or_else(|_| bytes.iter().copied().map(char::from).collect(), str::to_owned)
 }

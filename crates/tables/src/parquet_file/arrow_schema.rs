@@ -1,4 +1,7 @@
-//! Detection of duration columns. Parquet has no such type, so polars and pandas write plain integers and record the unit in an Arrow schema in the metadata. That schema is a FlatBuffer (Arrow's `Message.fbs` and `Schema.fbs`), parsed by hand because the Arrow crates would take longer to compile than the rest of this crate.
+//! Detection of duration columns. Parquet has no such type, so polars and pandas write plain integers and
+//! record the unit in an Arrow schema in the metadata. That schema is a FlatBuffer (Arrow's `Message.fbs` and
+//! `Schema.fbs`), parsed by hand because the Arrow crates would take longer to compile than the rest of this
+//! crate.
 
 use base64::Engine;
 

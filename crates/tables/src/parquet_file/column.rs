@@ -37,7 +37,8 @@ pub enum Meaning {
 }
 
 impl Meaning {
-    /// Determines a column's meaning from its logical type, or from the converted type that older writers use.
+    /// Determines a column's meaning from its logical type, or from the converted type that older writers
+    /// use.
     pub fn of(column: &ColumnDescriptor) -> Option<Self> {
         use ConvertedType as Converted;
         let in_ns = |unit: &TimeUnit| match unit {
@@ -48,7 +49,9 @@ impl Meaning {
         Some(match (column.logical_type_ref(), column.converted_type(), column.physical_type()) {
             (Some(LogicalType::Unknown), ..) => Self::Null,
             (Some(LogicalType::Uuid), ..) => Self::Uuid,
-            (Some(LogicalType::Timestamp(timestamp)), ..) => Self::Timestamp { unit_ns: in_ns(&timestamp.unit) },
+            (Some(LogicalType::Timestamp(timestamp)), ..) => {
+                Self::Timestamp { unit_ns: in_ns(&timestamp.unit) }
+            }
             (Some(LogicalType::Time(time)), ..) => Self::Duration { unit_ns: in_ns(&time.unit) },
             (_, Converted::TIMESTAMP_MILLIS, _) => Self::Timestamp { unit_ns: 1_000_000 },
             (_, Converted::TIMESTAMP_MICROS, _) => Self::Timestamp { unit_ns: 1_000 },

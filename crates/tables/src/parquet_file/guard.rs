@@ -1,4 +1,5 @@
-//! Guards against two ways in which the `parquet` crate fails on damaged files: panics, and unbounded recursion on nested schemas.
+//! Guards against two ways in which the `parquet` crate fails on damaged files: panics, and unbounded
+//! recursion on nested schemas.
 
 use std::cell::Cell;
 use std::fs::File;
@@ -9,7 +10,8 @@ use std::sync::Once;
 use parquet::errors::ParquetError;
 use parquet::file::reader::SerializedFileReader;
 
-/// Bounds the nesting depth, which cannot exceed the number of elements. Real tables have a few hundred columns.
+/// Bounds the nesting depth, which cannot exceed the number of elements. Real tables have a few hundred
+/// columns.
 const SCHEMA_ELEMENTS_MAX: u64 = 2_000;
 /// Enough for that depth, even in an unoptimized build.
 const STACK_BYTES: usize = 64 << 20;
@@ -46,7 +48,8 @@ pub fn open(mut file: File) -> Result<SerializedFileReader<File>, ParquetError> 
     thread.join().expect("the thread catches its panics")
 }
 
-/// Returns the length of the schema list, which follows the version in the footer. Any other damage to the footer is left to the library.
+/// Returns the length of the schema list, which follows the version in the footer. Any other damage to the
+/// footer is left to the library.
 fn schema_elements(file: &mut File) -> Option<u64> {
     let mut length = [0; 4];
     file.seek(SeekFrom::End(-8)).and_then(|_| file.read_exact(&mut length)).ok()?;

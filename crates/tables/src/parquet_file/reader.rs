@@ -1,4 +1,5 @@
-//! Reads the selected columns of a Parquet file in lockstep. Only one page and the dictionary of each are in memory, however large a row group is.
+//! Reads the selected columns of a Parquet file in lockstep. Only one page and the dictionary of each are in
+//! memory, however large a row group is.
 
 use std::fs::File;
 
@@ -89,7 +90,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Moves to the next row. Skips rows in which all selected columns are null, which pandas produces from empty spreadsheet rows.
+    /// Moves to the next row. Skips rows in which all selected columns are null, which pandas produces from
+    /// empty spreadsheet rows.
     pub fn advance(&mut self) -> Result<bool, ParquetError> {
         guard::catch(|| self.next_row())
     }
@@ -121,7 +123,8 @@ impl Reader {
         }
     }
 
-    /// Another program may have removed rows but kept the metadata, so the range's length must match the row count.
+    /// Another program may have removed rows but kept the metadata, so the range's length must match the row
+    /// count.
     fn find_range_index(&self) -> Option<RangeIndex> {
         let pandas = self.key_values().find(|pair| pair.key == "pandas")?.value.as_ref()?;
         let index =

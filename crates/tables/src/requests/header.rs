@@ -96,10 +96,7 @@ impl Header {
             role.find(names)?.ok_or_else(|| {
                 let header = excerpt(&names.join(", "));
                 let allowed = role.names.join(", ");
-                format!(
-                    "no {} column: the header is `{header}`; allowed names: {allowed}",
-                    role.names[0]
-                )
+                format!("no {} column: the header is `{header}`; allowed names: {allowed}", role.names[0])
             })
         };
         Ok(Self {
@@ -131,7 +128,8 @@ impl Role {
         Ok(found.first().map(|(_, found)| *found))
     }
 
-    /// Matches a column name, and returns its index in `names` and its unit suffix. Only letters and digits count, so `time_ms`, `timeMs` and `Time (in ms)` are equivalent.
+    /// Matches a column name, and returns its index in `names` and its unit suffix. Only letters and digits
+    /// count, so `time_ms`, `timeMs` and `Time (in ms)` are equivalent.
     fn read(&self, column: &str) -> Option<(usize, Option<i128>)> {
         let column = column.to_lowercase().replace(|letter: char| !letter.is_alphanumeric(), "");
         self.names.iter().enumerate().find_map(|(rank, name)| {

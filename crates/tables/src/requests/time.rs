@@ -10,7 +10,8 @@ use crate::number::{Decimal, Notation, NumberError, split_unit};
 
 const SECOND_NS: i128 = 1_000_000_000;
 
-/// A larger first time is more likely a time of day, an uptime, or a spreadsheet's date serial number, which is at least 25,569.
+/// A larger first time is more likely a time of day, an uptime, or a spreadsheet's date serial number, which
+/// is at least 25,569.
 const START_NS_MAX: i128 = 6 * 3_600 * SECOND_NS;
 
 const RUN_NS_MAX: i128 = 366 * 86_400 * SECOND_NS;
@@ -143,7 +144,8 @@ fn stopwatch(text: &str) -> Option<Time> {
     Some(Time::Span { ns: day_ns + i128::from((time - NaiveTime::MIN).num_nanoseconds()?) })
 }
 
-/// Parses ISO 8601 with seconds. Dates that start with the day or month are ambiguous, and missing seconds mean that a spreadsheet has dropped them.
+/// Parses ISO 8601 with seconds. Dates that start with the day or month are ambiguous, and missing seconds
+/// mean that a spreadsheet has dropped them.
 fn date(text: &str) -> Option<Time> {
     let day = text.get(..10)?;
     let time = text.get(11..)?;

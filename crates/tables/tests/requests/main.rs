@@ -132,10 +132,7 @@ fn ambiguous_or_damaged_input_is_rejected_with_its_cause() {
         (CLEAN.replace("1200", "1.5"), "a.csv:2: size: `1.5`; allowed: a whole number"),
         (CLEAN.replace("1200", "1,200"), "a.csv:2: the row has 5 cells, but the header has 4"),
         (CLEAN.replace("get,", "get,\""), "a.csv:3: a quote is not closed"),
-        (
-            CLEAN.replace("key", "user"),
-            "a.csv: no key column: the header is `time, user, kind, size`",
-        ),
+        (CLEAN.replace("key", "user"), "a.csv: no key column: the header is `time, user, kind, size`"),
         (CLEAN.replace("size", "time_ms"), "both `time` and `time_ms` could be the time column"),
         ("PK\u{3}\u{4}".into(), "it is a spreadsheet workbook; save the sheet as \"CSV UTF-8\""),
         (String::new(), "a.csv: cannot read it: the file is empty"),
@@ -152,7 +149,8 @@ fn parquet_is_read_as_polars_pandas_and_arrow_write_it() {
     {
         assert_eq!(read_saved(name), Ok(expected()), "{name}");
     }
-    let refused = "brotli.parquet: the file is compressed with brotli; allowed: zstd, snappy, gzip, lz4, none";
+    let refused =
+        "brotli.parquet: the file is compressed with brotli; allowed: zstd, snappy, gzip, lz4, none";
     assert_eq!(read_saved("brotli"), Err(refused.into()));
 }
 

@@ -13,7 +13,9 @@ use crate::limits::RECORD_BYTES_MAX;
 use crate::proto::{self, large_value};
 use crate::record::{check_clock_and_deferred, decode_record, encode_record};
 
-/// Encodes `now` as a delta against `before`. Returns `None` if it must be encoded in full, because it has little in common with `before` or might exceed a limit. A record that has a delta can therefore always be encoded in full later.
+/// Encodes `now` as a delta against `before`. Returns `None` if it must be encoded in full, because it has
+/// little in common with `before` or might exceed a limit. A record that has a delta can therefore always be
+/// encoded in full later.
 pub fn encode_record_amendment(before: &Record, now: &Record) -> Option<Vec<u8>> {
     if !has_large_value(&now.siblings) || !has_large_value(&before.siblings) {
         return None;
@@ -46,7 +48,8 @@ pub fn encode_record_amendment(before: &Record, now: &Record) -> Option<Vec<u8>>
 pub fn decode_amended_record(before: &Record, delta: &Bytes) -> Result<Record, DecodeError> {
     let (rest, values) = decode_delta(delta)?;
     let bases = || large_values(&before.siblings).map(|(_, base)| base);
-    let values: Vec<_> = values.into_iter().map(|value| decode_value(value, bases())).collect::<Result<_, _>>()?;
+    let values: Vec<_> =
+        values.into_iter().map(|value| decode_value(value, bases())).collect::<Result<_, _>>()?;
     let record = decode_record(rest)?;
     Ok(Record { siblings: with_large_values(&record.siblings, &values), ..record })
 }

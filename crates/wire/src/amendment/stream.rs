@@ -1,6 +1,8 @@
 //! Delta streams: the messages of one connection, or the inputs of one segment of a recording.
 //!
-//! Both ends keep the last large value of each key in a *slot*. The writer decides what the slots hold, so it knows which bases the reader has, and the reader never has to ask. Every delta must be read, and deltas for the same slot must be read in order.
+//! Both ends keep the last large value of each key in a *slot*. The writer decides what the slots hold, so it
+//! knows which bases the reader has, and the reader never has to ask. Every delta must be read, and deltas
+//! for the same slot must be read in order.
 
 use std::sync::Arc;
 
@@ -11,8 +13,8 @@ use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::{Actor, Dot, Siblings};
 
 use super::{
-    decode_delta, decode_value, encode_difference, has_large_value, is_amendment, large_values,
-    put_delta, with_large_values, without_large_values,
+    decode_delta, decode_value, encode_difference, has_large_value, is_amendment, large_values, put_delta,
+    with_large_values, without_large_values,
 };
 use crate::error::DecodeError;
 use crate::large_cache::LargeCache;
@@ -50,7 +52,8 @@ macro_rules! input_with {
 
 #[derive(Clone, Debug)]
 pub struct AmendmentWriter {
-    /// An actor belongs to one key and is never removed from a clock, so any actor in a value's clock identifies its slot.
+    /// An actor belongs to one key and is never removed from a clock, so any actor in a value's clock
+    /// identifies its slot.
     slots: LargeCache<Actor, (u64, Arc<DataType>)>,
     next_slot: u64,
     /// The slots that the reader has yet to be told to free.
@@ -78,7 +81,8 @@ impl AmendmentWriter {
         Self { slots: LargeCache::new(bytes_max), next_slot: 0, evicted: Vec::new() }
     }
 
-    /// Returns the memory used by the bases. If there are none, the next delta does not depend on earlier ones.
+    /// Returns the memory used by the bases. If there are none, the next delta does not depend on earlier
+    /// ones.
     pub fn bases_bytes(&self) -> u64 {
         self.slots.bytes()
     }
@@ -117,9 +121,11 @@ impl AmendmentWriter {
         plan
     }
 
-    /// Appends the message to `out`, and returns the slots that it fills. A message without large values gets its ordinary encoding.
+    /// Appends the message to `out`, and returns the slots that it fills. A message without large values gets
+    /// its ordinary encoding.
     ///
-    /// The message may overtake deltas that are still in flight, unless they fill a slot in its [plan](Self::plan). `is_busy` identifies their slots, which must not be freed yet.
+    /// The message may overtake deltas that are still in flight, unless they fill a slot in its
+    /// [plan](Self::plan). `is_busy` identifies their slots, which must not be freed yet.
     pub fn put_message(
         &mut self,
         out: &mut BytesMut,
@@ -203,7 +209,8 @@ impl AmendmentReader {
     ///
     /// # Errors
     ///
-    /// After [`DecodeError::NoBase`], the two ends disagree about their slots, and the stream must be restarted. Other errors affect only this message.
+    /// After [`DecodeError::NoBase`], the two ends disagree about their slots, and the stream must be
+    /// restarted. Other errors affect only this message.
     pub fn decode_message(&mut self, bytes: Bytes) -> Result<Message, DecodeError> {
         if !is_amendment(&bytes) {
             return decode_message(bytes);

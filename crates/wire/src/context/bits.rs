@@ -1,4 +1,5 @@
-//! Reading and writing numbers that are not byte-aligned. Bits are ordered least significant first, in both numbers and bytes.
+//! Reading and writing numbers that are not byte-aligned. Bits are ordered least significant first, in both
+//! numbers and bytes.
 
 use crate::error::DecodeError;
 
@@ -30,7 +31,9 @@ impl BitWriter {
         }
     }
 
-    /// Writes `number` in a variant of the exponential Golomb code: one 0 for each bit by which it is wider than `usual`, then a 1, then the number itself. That takes `usual` bits or, for a wider number, all but its highest bit.
+    /// Writes `number` in a variant of the exponential Golomb code: one 0 for each bit by which it is wider
+    /// than `usual`, then a 1, then the number itself. That takes `usual` bits or, for a wider number, all
+    /// but its highest bit.
     pub fn variable(&mut self, number: u64, usual: u32) {
         let excess = width_of(number).saturating_sub(usual);
         self.fixed(0, excess);

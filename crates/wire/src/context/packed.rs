@@ -1,6 +1,7 @@
 //! The body of a format 2 context, which lists each store only once.
 //!
-//! The body is a string of [bits](super::bits). It starts with the time of the latest write (64 bits), followed by this for each store:
+//! The body is a string of [bits](super::bits). It starts with the time of the latest write (64 bits),
+//! followed by this for each store:
 //!
 //! | bits | content |
 //! |---|---|
@@ -18,7 +19,8 @@ use super::bits::{BitReader, BitWriter, width_of};
 use crate::error::DecodeError;
 use crate::proto;
 
-/// A sequence has 48 random bits anyway. This makes every entry take more than six bytes, so a short context cannot decode to much memory.
+/// A sequence has 48 random bits anyway. This makes every entry take more than six bytes, so a short context
+/// cannot decode to much memory.
 const WIDTHS_MIN: [u32; 3] = [0, 47, 0];
 const WIDTH_BITS: u32 = 6;
 const USUAL_COUNT_WIDTH: u32 = 4;

@@ -48,8 +48,9 @@ impl TryFrom<proto::Cluster> for Cluster {
         let n_max = if metadata.contains_key(&b"cluster-n"[..]) { u8::MAX } else { n };
         let decode_props = |written| props::decode_checked(written, n_max);
         let props = decode_list("buckets with properties", props.unwrap_or_default(), decode_props)?;
-        let types =
-            decode_list("bucket types", types.unwrap_or_default(), |written| props::decode_type(written, n_max))?;
+        let types = decode_list("bucket types", types.unwrap_or_default(), |written| {
+            props::decode_type(written, n_max)
+        })?;
         Ok(Self { members, ring, staged, fence, n, founding, props, types, metadata })
     }
 }

@@ -202,7 +202,8 @@ impl From<&ClientError> for proto::ClientError {
             ClientError::Refused(ref refusal) => Kind::Refused(refusal.into()),
             ClientError::SiblingsTooLarge { ref key, bytes, limit } => {
                 siblings_too_large = Some(proto::SiblingsOverflow { key: Some(key.into()), bytes, limit });
-                // Older releases do not know this error, so they get one with the same effect: they do not try another coordinator, and they tell the client that no replica stored the write.
+                // Older releases do not know this error, so they get one with the same effect: they do not
+                // try another coordinator, and they tell the client that no replica stored the write.
                 unmet(QuorumKind::W, 1, 0)
             }
         };

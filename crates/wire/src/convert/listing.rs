@@ -84,7 +84,8 @@ fn decode_partitions(partitions: &proto::PartitionSet) -> Result<Vec<Partition>>
         check_limit("partitions", all.len() + 1, PARTITIONS_MAX)?;
         let gap = decode_varint(&mut varints)?;
         let partition = u32::try_from(gap).ok().and_then(|gap| gap.checked_add(next));
-        let partition = partition.filter(|partition| *partition < u32::MAX).ok_or(out_of_range("partitions", gap))?;
+        let partition =
+            partition.filter(|partition| *partition < u32::MAX).ok_or(out_of_range("partitions", gap))?;
         all.push(Partition(partition));
         next = partition + 1;
     }

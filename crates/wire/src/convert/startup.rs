@@ -22,7 +22,8 @@ const POLICIES: &Codes<Policy, proto::Policy> = &[
     (Policy::OneValue, proto::Policy::OneValue),
 ];
 
-// There are too many settings to destructure. The compiler still flags a new field of `Config` below, where one is constructed.
+// There are too many settings to destructure. The compiler still flags a new field of `Config` below, where
+// one is constructed.
 impl From<&NodeConfig> for proto::Config {
     fn from(config: &NodeConfig) -> Self {
         let shares = config

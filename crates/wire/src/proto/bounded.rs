@@ -36,7 +36,10 @@ pub type WrittenTypeList = BoundedList<super::WrittenType, TYPES_MAX>;
 
 /// The message `{ repeated T items = 1; }` with at most `MAX` items.
 ///
-/// With derived code, the limit could only be checked after decoding the entire list. That is dangerous, because an empty two-byte item becomes a struct of up to 200 bytes. This type checks the limit as it decodes, skipping any excess items and setting [`overflow`](Self::overflow). The conversion to the core's types then rejects the message.
+/// With derived code, the limit could only be checked after decoding the entire list. That is dangerous,
+/// because an empty two-byte item becomes a struct of up to 200 bytes. This type checks the limit as it
+/// decodes, skipping any excess items and setting [`overflow`](Self::overflow). The conversion to the core's
+/// types then rejects the message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BoundedList<T, const MAX: usize> {
     pub items: Vec<T>,

@@ -1,4 +1,5 @@
-//! The element list of a set. A set can have a million elements, so the encoder does not build a message for each.
+//! The element list of a set. A set can have a million elements, so the encoder does not build a message for
+//! each.
 
 use bytes::{Buf, BufMut};
 use prost::DecodeError;

@@ -1,4 +1,5 @@
-//! Generators for random values of the core's types. Small numbers are favored, so that actors, dots and causal histories often match.
+//! Generators for random values of the core's types. Small numbers are favored, so that actors, dots and
+//! causal histories often match.
 
 #[path = "arbitrary/datatype.rs"]
 mod datatype;

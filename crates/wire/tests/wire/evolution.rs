@@ -180,7 +180,8 @@ fn a_request_without_its_required_parts_is_refused() {
     assert_eq!(decode_message(Bytes::from_static(&[0x12, 2, 0x1a, 0])), Ok(accepted));
 }
 
-/// Adds unknown fields to a member and to the end of the cluster state. The reader must ignore them, because earlier and later releases read each other's disks.
+/// Adds unknown fields to a member and to the end of the cluster state. The reader must ignore them, because
+/// earlier and later releases read each other's disks.
 #[test]
 fn fields_added_to_a_cluster_state_are_ignored() {
     #[derive(Clone, PartialEq, prost::Message)]

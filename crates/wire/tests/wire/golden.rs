@@ -1,4 +1,5 @@
-//! Golden tests of the formats. Disks, peers and clients depend on these exact bytes, so never change them. To extend a format, add a field.
+//! Golden tests of the formats. Disks, peers and clients depend on these exact bytes, so never change them.
+//! To extend a format, add a field.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -318,7 +319,8 @@ fn listing_messages() {
     assert_message(refused(Refusal::StorageFailed), "420b0905000000000000003200");
 }
 
-/// Returns a cluster state in which every field is set, except for the properties of buckets, which were added later.
+/// Returns a cluster state in which every field is set, except for the properties of buckets, which were
+/// added later.
 pub fn cluster() -> Cluster {
     let a = NodeId(0xa);
     let b = NodeId(0xb);
@@ -418,8 +420,8 @@ fn a_cluster_state_with_properties_of_buckets() {
     assert_eq!(decode_cluster(&bytes), Ok(cluster_with_props()));
 }
 
-/// Returns a cluster state with two bucket types and with metadata. It sets every field that was added after the first
-/// properties.
+/// Returns a cluster state with two bucket types and with metadata. It sets every field that was added after
+/// the first properties.
 pub fn cluster_with_types() -> Cluster {
     let set = |count, value| Register { count, by: NodeId(0xa), value };
     let props = Props {

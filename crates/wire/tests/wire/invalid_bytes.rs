@@ -1,4 +1,5 @@
-//! Tests of decoding invalid bytes: random ones, and valid ones that were corrupted on disk or modified by a client.
+//! Tests of decoding invalid bytes: random ones, and valid ones that were corrupted on disk or modified by a
+//! client.
 
 use bytes::Bytes;
 use cartwheel_core::Key;
@@ -115,7 +116,8 @@ fn replace_bytes(bytes: &[u8], from: &[u8], to: &[u8]) -> Bytes {
     bytes.into()
 }
 
-/// Returns the last six bytes of an encoded dot: field 3 (boot 3), field 4 (sequence 1) and field 5 (the counter).
+/// Returns the last six bytes of an encoded dot: field 3 (boot 3), field 4 (sequence 1) and field 5 (the
+/// counter).
 fn encoded_tail(dot: Dot) -> [u8; 6] {
     let counter = u8::try_from(dot.counter).expect("the counter fits into one byte");
     [0x18, 3, 0x20, 1, 0x28, counter]
@@ -132,7 +134,8 @@ fn a_dot_with_counter_zero_is_refused() {
     );
 }
 
-/// A dot with a larger counter is rejected no matter who sends it. Otherwise the actor could run out of counters.
+/// A dot with a larger counter is rejected no matter who sends it. Otherwise the actor could run out of
+/// counters.
 #[test]
 fn a_dot_with_a_counter_above_the_maximum_is_refused() {
     let context = |counter| Context(VersionVector::from_iter([dot(1, counter)]));

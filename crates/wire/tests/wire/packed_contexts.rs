@@ -75,10 +75,9 @@ fn the_longest_contexts_leave_400_of_4096_header_bytes() {
     let random = |seed: u64| seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     for (stores, writes_per_boot) in [(5, 1_000_000), (20, 1_000), (30, 10)] {
         for actors in [1_u64, 100, 192, 257] {
-            let real = (0..actors)
-                .map(|n| dot(2 + n % stores, 500 + n / stores, random(n) >> 16, writes_per_boot));
-            let attempts =
-                (0..32.max((257 - actors) / 2)).map(|n| dot(0, 100_000 + n, random(n), 1 + n % 3));
+            let real =
+                (0..actors).map(|n| dot(2 + n % stores, 500 + n / stores, random(n) >> 16, writes_per_boot));
+            let attempts = (0..32.max((257 - actors) / 2)).map(|n| dot(0, 100_000 + n, random(n), 1 + n % 3));
             let context = Context(VersionVector::from_iter(real.chain(attempts)));
             let base64 = Packed.encode(&context).len().div_ceil(3) * 4;
             assert!(base64 + 400 <= 4_096, "{base64} bytes for {actors} actors of {stores} stores");

@@ -21,7 +21,8 @@ impl<'a> Inquiry<'a> {
     pub(super) fn passes_with(&self, index: usize, siblings: Siblings) -> bool {
         let read = &self.accesses[index];
         let Some(original) = read.answer() else { return false };
-        // Keep the original context, so that a subsequent write does not refer to dots that were never issued.
+        // Keep the original context, so that a subsequent write does not refer to dots that were never
+        // issued.
         let answer = Answer { siblings, seen: Some(original.context()), ..original.clone() };
         let replacement = Replacement { index, result: Ok(answer), after_ns: read.ended_ns - read.at_ns };
         self.passes(Variation::Request(replacement))
@@ -53,7 +54,8 @@ impl<'a> Inquiry<'a> {
         })
     }
 
-    /// Looks for values that are missing from the read, or that it should have returned without their siblings.
+    /// Looks for values that are missing from the read, or that it should have returned without their
+    /// siblings.
     pub(super) fn wrong_values(&self, index: usize) -> Option<Finding> {
         let read = &self.accesses[index];
         let answer = read.answer()?;
@@ -71,7 +73,8 @@ impl<'a> Inquiry<'a> {
             .filter(|write| !shown().any(|value| Some(value) == write.first.value()))
             .collect();
         if passes_beside(&missing) {
-            // A later value may include an earlier one, so the lost value is the latest one that is still needed.
+            // A later value may include an earlier one, so the lost value is the latest one that is still
+            // needed.
             while passes_beside(&missing[1..]) {
                 missing.remove(0);
             }
@@ -81,7 +84,8 @@ impl<'a> Inquiry<'a> {
         let passes_alone = |write: &&&Write<'_>| {
             self.passes_with(index, as_siblings(write.first.value().into_iter(), answer))
         };
-        // A check can pass with less data even though the key is intact. So require that the write added something that is now missing, or removed something that has reappeared.
+        // A check can pass with less data even though the key is intact. So require that the write added
+        // something that is now missing, or removed something that has reappeared.
         let present: BTreeSet<String> = shown().flat_map(words).collect();
         let is_undone = |write: &&&Write<'_>| {
             let own = words_of(write);
@@ -126,7 +130,8 @@ impl<'a> Inquiry<'a> {
         Some(finding)
     }
 
-    /// Returns `None` if the new value only added to the old one. Such a key is intact, even if a check passes with less data.
+    /// Returns `None` if the new value only added to the old one. Such a key is intact, even if a check
+    /// passes with less data.
     fn explain_replacement(&self, old: &Write<'a>, new: &Write<'a>, finding: &mut Finding) -> Option<()> {
         let is_own_read =
             |access: &&Access| access.is_read() && access.who == new.first.who && access.key == *new.key();

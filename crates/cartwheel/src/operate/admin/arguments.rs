@@ -6,7 +6,8 @@ pub fn list(text: &str) -> Vec<String> {
     text.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
-/// Parses a list of users and groups. Strips Riak's `user/` and `group/` prefixes, because users and groups share one namespace here.
+/// Parses a list of users and groups. Strips Riak's `user/` and `group/` prefixes, because users and groups
+/// share one namespace here.
 pub fn roles(text: &str) -> Vec<String> {
     let without_prefix =
         |name: &String| name.strip_prefix("user/").or(name.strip_prefix("group/")).unwrap_or(name).to_owned();

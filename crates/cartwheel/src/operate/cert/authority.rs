@@ -1,4 +1,5 @@
-//! A certificate authority and the certificates that it signs. Existing files are never overwritten, and keys are readable only by their owner.
+//! A certificate authority and the certificates that it signs. Existing files are never overwritten, and keys
+//! are readable only by their owner.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -50,7 +51,8 @@ impl Authority {
         Ok(Self { issuer, verifier })
     }
 
-    /// Writes a new key and certificate to `dir` and returns their paths. `hosts` lists the hosts that clients use to reach a node, or is `None` for a client certificate.
+    /// Writes a new key and certificate to `dir` and returns their paths. `hosts` lists the hosts that
+    /// clients use to reach a node, or is `None` for a client certificate.
     pub fn issue(
         &self,
         name: &str,
@@ -124,7 +126,8 @@ fn dns(name: &str) -> Result<SanType, String> {
 fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Vec<PathBuf>, String> {
     fs::create_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let [certificate_path, key_path] = ["pem", "key"].map(|end| dir.join(format!("{name}.{end}")));
-    // Both files are checked before anything is written, because a new key is useless with an old certificate.
+    // Both files are checked before anything is written, because a new key is useless with an old
+    // certificate.
     for path in [&certificate_path, &key_path] {
         if path.symlink_metadata().is_ok() {
             return Err(format!("{}: already exists and will not be overwritten", path.display()));
@@ -201,13 +204,23 @@ mod tests {
             (foreign_authority(|params| params.not_after = params.not_before), "a", "has expired"),
             (foreign_authority(|params| params.not_before = params.not_after), "a", "not valid yet"),
             (foreign_authority(|params| params.is_ca = IsCa::ExplicitNoCa), "a", "may not sign"),
-            (foreign_authority(|params| params.key_usages = vec![KeyUsagePurpose::CrlSign]), "a", "may not sign"),
             (
-                foreign_authority(|params| params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]),
+                foreign_authority(|params| params.key_usages = vec![KeyUsagePurpose::CrlSign]),
+                "a",
+                "may not sign",
+            ),
+            (
+                foreign_authority(|params| {
+                    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]
+                }),
                 "a",
                 "servers",
             ),
-            (foreign_authority(|params| params.distinguished_name.push(DnType::CommonName, "n1")), "a", "same name"),
+            (
+                foreign_authority(|params| params.distinguished_name.push(DnType::CommonName, "n1")),
+                "a",
+                "same name",
+            ),
             (foreign_authority(only_example), "a.example", "would not verify"),
             (foreign_authority(|_| {}), "a.example.", "would not verify"),
         ] {

@@ -1,6 +1,7 @@
 //! Verification of a new certificate before it is written.
 //!
-//! Nodes verify with rustls, which trusts an authority regardless of what its certificate says. OpenSSL clients also check the authority's validity period and key usage, so this module does both.
+//! Nodes verify with rustls, which trusts an authority regardless of what its certificate says. OpenSSL
+//! clients also check the authority's validity period and key usage, so this module does both.
 
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -33,8 +34,9 @@ impl Verifier {
             .max_by_key(|index| rank(&all[*index]))
             .ok_or("contains no certificate for the key in ca.key")?;
         let chain = std::iter::successors(Some(&all[own]), |below| {
-            let issuers =
-                all.iter().filter(|issuer| issuer.subject() == below.issuer() && below.subject() != below.issuer());
+            let issuers = all
+                .iter()
+                .filter(|issuer| issuer.subject() == below.issuer() && below.subject() != below.issuer());
             issuers.max_by_key(|issuer| rank(issuer))
         });
         let authority = encoded[own].clone();
@@ -111,7 +113,8 @@ fn time(at: ASN1Time) -> SystemTime {
 fn check_authority(certificate: &X509Certificate<'_>) -> Result<(), String> {
     let validity = certificate.validity();
     let now = ASN1Time::now();
-    let may_sign = certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
+    let may_sign =
+        certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
     // A version 1 certificate has no extensions to mark it as an authority, and OpenSSL accepts it as a root.
     let is_old_root = certificate.version().0 == 0 && certificate.subject() == certificate.issuer();
     if !(may_sign && (certificate.is_ca() || is_old_root)) {

@@ -19,7 +19,8 @@ struct NodeBackup {
     kept: bool,
 }
 
-/// Starts the backup on all members concurrently, because a key that is deleted between two backups may reappear after a restore.
+/// Starts the backup on all members concurrently, because a key that is deleted between two backups may
+/// reappear after a restore.
 pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode, String> {
     let mut running = JoinSet::new();
     for NodeSurvey { name: node, http, silent, .. } in members(client).await? {
@@ -57,7 +58,8 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
         None => format!("{node}: failed: {}", error.as_deref().unwrap_or_default()),
     };
     print_line(&if json { to_json(&all) } else { all.iter().map(line).collect::<Vec<_>>().join("\n") });
-    let failed: Vec<&str> = all.iter().filter(|result| result.error.is_some()).map(|result| result.node.as_str()).collect();
+    let failed: Vec<&str> =
+        all.iter().filter(|result| result.error.is_some()).map(|result| result.node.as_str()).collect();
     if all.iter().all(|result| result.kept) {
         return Err(format!("the backup {name} already exists; choose another name"));
     }

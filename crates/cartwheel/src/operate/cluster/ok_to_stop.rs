@@ -1,4 +1,5 @@
-//! `cartwheel cluster ok-to-stop` checks that no key loses its quorum or its last copy if a member is stopped.
+//! `cartwheel cluster ok-to-stop` checks that no key loses its quorum or its last copy if a member is
+//! stopped.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -28,7 +29,8 @@ pub struct Args {
     /// Wait until the member can be stopped.
     #[arg(long)]
     wait: bool,
-    /// Give up with exit status 1 once other members have been down for this long, as when the whole cluster is shutting down.
+    /// Give up with exit status 1 once other members have been down for this long, as when the whole cluster
+    /// is shutting down.
     #[arg(long, value_name = "SECONDS", requires = "wait")]
     give_up_after: Option<u64>,
     /// Allow keys with fewer than three primary replicas (homes) to lose their quorum or their last copy.
@@ -115,7 +117,8 @@ fn stop_check(Survey { cluster, nodes }: &Survey) -> StopCheck {
     check
 }
 
-/// Returns whether any of `nodes` is down. A node that is opening its store has no report either, but it responds and is worth waiting for.
+/// Returns whether any of `nodes` is down. A node that is opening its store has no report either, but it
+/// responds and is worth waiting for.
 async fn is_any_down(client: &Client, nodes: impl Iterator<Item = &NodeSurvey>) -> bool {
     for node in nodes.filter(|node| node.report.is_none()) {
         let Ok(other) = client.other_node(node.http.as_deref().unwrap_or_default()) else { return true };

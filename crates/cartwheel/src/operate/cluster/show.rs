@@ -26,8 +26,9 @@ pub fn status(report: &ClusterStatus) -> String {
     }
     let mut lines = vec![headline(cluster), table.to_string()];
     lines.extend(report.health_lines());
-    let has_old_ring =
-        |member: &&MemberReport| ["member", "leaving"].contains(&member.status.as_str()) && !member.knows_ring;
+    let has_old_ring = |member: &&MemberReport| {
+        ["member", "leaving"].contains(&member.status.as_str()) && !member.knows_ring
+    };
     let with_old_ring: Vec<&str> =
         cluster.members.iter().filter(has_old_ring).map(|member| member.name.as_str()).collect();
     if !with_old_ring.is_empty() {
@@ -62,8 +63,12 @@ pub fn headline(cluster: &ClusterReport) -> String {
     let progress = if all == 0 { String::new() } else { format!(" ({done} of {all} transfers done)") };
     let raised = next_n.map(|next| format!(" -> {next}")).unwrap_or_default();
     let shape = format!("{} partitions, n = {n}{raised}", owners.len());
-    let recovering: Vec<&str> =
-        cluster.members.iter().filter(|member| member.recovering).map(|member| member.name.as_str()).collect();
+    let recovering: Vec<&str> = cluster
+        .members
+        .iter()
+        .filter(|member| member.recovering)
+        .map(|member| member.name.as_str())
+        .collect();
     let state = match phase.as_str() {
         "settled" if !recovering.is_empty() => format!("recovering the data of {}", recovering.join(" ")),
         _ => format!("{phase}{progress}"),

@@ -61,7 +61,8 @@ impl ClusterStatus {
     }
 }
 
-/// Returns the cell for one of `member`'s client addresses. A loopback address reaches the member only in a single-machine cluster, where the peer address is a loopback address too.
+/// Returns the cell for one of `member`'s client addresses. A loopback address reaches the member only in a
+/// single-machine cluster, where the peer address is a loopback address too.
 pub fn address_cell<'a>(member: &MemberReport, address: Option<&'a str>) -> &'a str {
     match address {
         None => "-",

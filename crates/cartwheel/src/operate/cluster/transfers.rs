@@ -1,5 +1,5 @@
-//! `cartwheel cluster transfers` shows the data transfers between nodes. With `--watch`, it continues until all of them have
-//! finished.
+//! `cartwheel cluster transfers` shows the data transfers between nodes. With `--watch`, it continues until
+//! all of them have finished.
 
 mod progress;
 
@@ -118,18 +118,24 @@ impl Transfers {
 
 fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
     let ring = &survey.cluster.ring;
-    let members =
-        survey.cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
+    let members = survey
+        .cluster
+        .members
+        .iter()
+        .filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
     let wait = |member: &MemberReport| {
         let name = &member.name;
         let node = nodes.iter().find(|node| node.node == member.name)?;
-        // A member that this command cannot reach may still be running, in which case the other members see it as alive.
+        // A member that this command cannot reach may still be running, in which case the other members see
+        // it as alive.
         let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
         let alternative = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
         Some(if is_missing {
             format!("{name} does not answer: start it, or `remove` it if it is dead{alternative}")
         } else if member.seen == "down" {
-            format!("{name} is running but unreachable from other members: check the network between them{alternative}")
+            format!(
+                "{name} is running but unreachable from other members: check the network between them{alternative}"
+            )
         } else if !member.knows_ring {
             format!("{name} has not confirmed epoch {}", ring.epoch)
         } else if node.fetched < node.to_fetch {
@@ -193,7 +199,8 @@ pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, S
 }
 
 async fn sample(client: &Client, rates: &mut Rates) -> Result<Survey, String> {
-    // Take the timestamp first: responsive nodes reply immediately, however long the survey waits for the others.
+    // Take the timestamp first: responsive nodes reply immediately, however long the survey waits for the
+    // others.
     let asked_at = Instant::now();
     let survey = survey(client).await?;
     rates.note(&survey, asked_at);
@@ -284,7 +291,8 @@ impl ProgressBars {
     }
 
     fn show(&self, now: &Transfers) {
-        // Each epoch has its own transfers. When the ring is settled, the node reports no transfers, so all of them are shown as done.
+        // Each epoch has its own transfers. When the ring is settled, the node reports no transfers, so all
+        // of them are shown as done.
         if now.all > 0 {
             self.fetches_bar.set_length(now.all as u64);
             self.fetches_bar.set_position(now.done as u64);

@@ -43,7 +43,8 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode, String> {
     print_result(json, &now, |_| format!("compacted the store of {node} from {before} to {after}"))
 }
 
-/// Runs the pass, and returns the node's name and its disk reports from before and after. Restarts the pass if the store is reopened.
+/// Runs the pass, and returns the node's name and its disk reports from before and after. Restarts the pass
+/// if the store is reopened.
 async fn run(
     client: &Client,
     path: &str,

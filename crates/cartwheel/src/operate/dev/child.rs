@@ -25,12 +25,14 @@ pub struct Exit {
 
 pub struct Child {
     pub pid: u32,
-    /// The pipe to the node's standard input. The node stops when the pipe closes, which happens even if this process is killed.
+    /// The pipe to the node's standard input. The node stops when the pipe closes, which happens even if this
+    /// process is killed.
     _input: ChildStdin,
 }
 
 impl Child {
-    /// Starts the node, appending its output to its log file. `exits` yields an [`Exit`] when the process exits.
+    /// Starts the node, appending its output to its log file. `exits` yields an [`Exit`] when the process
+    /// exits.
     pub fn spawn(index: usize, node: &Node, exits: &mut JoinSet<Exit>) -> io::Result<Self> {
         let log = File::options().append(true).create(true).mode(0o600).open(&node.log)?;
         let mut child = Command::new(std::env::current_exe()?)

@@ -14,7 +14,8 @@ const HTTP_PORT_DEFAULT: u16 = 8098;
 const NODES_DEFAULT: u16 = 3;
 const NODES_MAX: u16 = 64;
 
-/// Writes all missing files and returns the nodes. In an existing cluster, the user's edits are kept, but the addresses follow `http_port` if it is given. To change the number of nodes, see [`add`].
+/// Writes all missing files and returns the nodes. In an existing cluster, the user's edits are kept, but the
+/// addresses follow `http_port` if it is given. To change the number of nodes, see [`add`].
 pub fn prepare(
     dir: &Path,
     nodes: Option<u16>,
@@ -69,7 +70,8 @@ fn count_nodes(dir: &Path) -> u16 {
     (0..NODES_MAX).find(|index| !config_path(dir, index + 1).exists()).unwrap_or(NODES_MAX)
 }
 
-/// Writes the configuration for a node that has yet to join. Returns the node and the HTTP address of the first node.
+/// Writes the configuration for a node that has yet to join. Returns the node and the HTTP address of the
+/// first node.
 pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
     let existing = count_nodes(dir);
     let first = config_path(dir, 1);
@@ -77,7 +79,10 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
         return Err(refusal(dir, "there is no cluster; specify the directory used by `cartwheel dev`"));
     }
     if existing == NODES_MAX {
-        let why = format!("holds {existing} nodes; nodes can only be added to a cluster of 1 to {} nodes", NODES_MAX - 1);
+        let why = format!(
+            "holds {existing} nodes; nodes can only be added to a cluster of 1 to {} nodes",
+            NODES_MAX - 1
+        );
         return Err(refusal(dir, &why));
     }
     let file = load(&first)?;

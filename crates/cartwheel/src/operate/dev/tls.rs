@@ -1,4 +1,5 @@
-//! Certificates for a local cluster. The certificate authority is in `tls/`, and each node's certificate is in its own directory.
+//! Certificates for a local cluster. The certificate authority is in `tls/`, and each node's certificate is
+//! in its own directory.
 
 use std::net::SocketAddr;
 use std::path::Path;

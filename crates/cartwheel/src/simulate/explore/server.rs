@@ -1,6 +1,7 @@
 //! The explorer's HTTP server, on the loopback interface.
 //!
-//! Any web page in the user's browser, and any other user of the machine, can reach that interface. Every path therefore starts with a secret, and a request's host and origin (if any) must refer to this server.
+//! Any web page in the user's browser, and any other user of the machine, can reach that interface. Every
+//! path therefore starts with a secret, and a request's host and origin (if any) must refer to this server.
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, TcpListener};
@@ -97,10 +98,7 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
         .is_some_and(|host| header(ORIGIN).is_none_or(|origin| origin.strip_prefix("http://") == Some(host)));
     let Some(name) = head.uri.path().strip_prefix(&server.prefix).filter(|_| is_own).map(str::to_owned)
     else {
-        return Err((
-            StatusCode::FORBIDDEN,
-            "Open the full URL printed by `cartwheel explore`.".into(),
-        ));
+        return Err((StatusCode::FORBIDDEN, "Open the full URL printed by `cartwheel explore`.".into()));
     };
     let missing = || (StatusCode::NOT_FOUND, "There is no such page.".to_owned());
     if head.method != Method::POST {
@@ -113,7 +111,7 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
     let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
     let question = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(error.to_string()))?;
     let answer = tokio::task::spawn_blocking(move || server.explorer.answer(&name, &question)).await;
-    let answer = answer
-        .map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run panicked: {panic}")))?;
+    let answer =
+        answer.map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run panicked: {panic}")))?;
     Ok(("application/json", answer.map_err(bad)?.ok_or_else(missing)?.into()))
 }

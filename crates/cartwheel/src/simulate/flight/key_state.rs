@@ -1,4 +1,5 @@
-//! Reconstruction of a key's state on one node from a recording. A recording contains only what the store and the core exchanged, not the stored records.
+//! Reconstruction of a key's state on one node from a recording. A recording contains only what the store and
+//! the core exchanged, not the stored records.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,8 @@ pub struct RecordedKey {
     pub siblings: Option<Siblings>,
     /// The ticket of the last update, if this update is not durable yet.
     unsynced: Option<Ticket>,
-    /// Whether the last update was not durable when the node stopped. The next read shows whether it survived.
+    /// Whether the last update was not durable when the node stopped. The next read shows whether it
+    /// survived.
     is_doubtful: bool,
     /// The last dot that this node has assigned to the key.
     pub last_dot: Option<Dot>,
@@ -27,7 +29,8 @@ pub struct RecordedKey {
     pending: BTreeMap<Ticket, Option<Update>>,
 }
 
-/// Returns whichever of `keys` the recordings contain, with its state on each node. Falls back to the last key, which has a bucket type. Returns `None` if `keys` is empty.
+/// Returns whichever of `keys` the recordings contain, with its state on each node. Falls back to the last
+/// key, which has a bucket type. Returns `None` if `keys` is empty.
 pub fn choose<'a>(
     keys: &'a [Key],
     recorded: &'a BTreeMap<NodeId, Vec<RecordedKey>>,
@@ -55,7 +58,8 @@ impl RecordedKey {
         }
     }
 
-    /// Prepares for the next boot. The pending operations will never complete, and a new store contains nothing yet.
+    /// Prepares for the next boot. The pending operations will never complete, and a new store contains
+    /// nothing yet.
     pub fn on_start(&mut self, store: StoreId) {
         if self.store.replace(store) != Some(store) {
             *self = Self { store: Some(store), ..Self::new(self.key.clone()) };

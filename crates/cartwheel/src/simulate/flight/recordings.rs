@@ -19,7 +19,8 @@ pub const SHOWN_NS_DEFAULT: u64 = 30_000_000_000;
 
 const STEPS_MAX: usize = 200_000;
 
-/// Events up to this long before the shown period are also recorded, because their responses may fall within it.
+/// Events up to this long before the shown period are also recorded, because their responses may fall within
+/// it.
 const MARGIN_NS: u64 = 10_000_000_000;
 
 const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
@@ -41,14 +42,15 @@ pub struct PlacedBoot {
 }
 
 impl PlacedBoot {
-    /// Returns the position of an event on the time axis. Wall clocks can jump, so this adds the monotonic time since the start of the boot
-    /// to the position of that start.
+    /// Returns the position of an event on the time axis. Wall clocks can jump, so this adds the monotonic
+    /// time since the start of the boot to the position of that start.
     fn at_ns(&self, now: Now) -> u64 {
         let passed = now.monotonic.0.saturating_sub(self.boot.since.monotonic.0);
         self.begins_ns.saturating_add(passed)
     }
 
-    /// Converts a position on the time axis to the boot's monotonic clock. Returns `None` if the boot started later.
+    /// Converts a position on the time axis to the boot's monotonic clock. Returns `None` if the boot started
+    /// later.
     pub fn to_boot_clock(&self, at_ns: u64) -> Option<Instant> {
         let passed = at_ns.checked_sub(self.begins_ns)?;
         Some(Instant(self.boot.since.monotonic.0.saturating_add(passed)))
@@ -99,7 +101,8 @@ impl PlacedBoot {
     }
 }
 
-/// Places boots on a time axis that starts in 1970. Each starts at its wall-clock time, but not before the previous boot in its directory ended, since the clock may have been set back in between.
+/// Places boots on a time axis that starts in 1970. Each starts at its wall-clock time, but not before the
+/// previous boot in its directory ended, since the clock may have been set back in between.
 fn place_boots(boots: Vec<BootRecording>) -> Vec<PlacedBoot> {
     let mut placed: Vec<PlacedBoot> = Vec::new();
     for boot in boots {
@@ -134,7 +137,8 @@ pub struct ReplayedBoot {
 }
 
 impl ReplayedBoot {
-    /// Returns whether the node behaved differently this time, or crashed although it had not crashed in the recording.
+    /// Returns whether the node behaved differently this time, or crashed although it had not crashed in the
+    /// recording.
     pub fn differs(&self) -> bool {
         let is_new_crash = self.outcome.panicked.is_some() && !self.outcome.is_cut_short;
         self.outcome.difference.is_some() || is_new_crash

@@ -1,4 +1,5 @@
-//! The state of the recorded nodes at a given time, in the format that `cartwheel replay` uses for simulated nodes.
+//! The state of the recorded nodes at a given time, in the format that `cartwheel replay` uses for simulated
+//! nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -91,7 +92,8 @@ impl Situation {
     }
 }
 
-/// Finds a key's homes and fallbacks according to the latest ring on any node. Returns `None` if no node could be re-executed.
+/// Finds a key's homes and fallbacks according to the latest ring on any node. Returns `None` if no node
+/// could be re-executed.
 fn locate_key<'a>(key: &Key, cores: impl Iterator<Item = &'a Node>) -> Option<KeyPlace> {
     let cluster = |core: &'a Node| core.status().cluster();
     let cluster = cores.map(cluster).max_by_key(|cluster| cluster.ring.version())?;
@@ -112,7 +114,8 @@ fn node_situation(
     record: Option<(&KeyPlace, &RecordedKey)>,
     at_ns: u64,
 ) -> NodeSituation {
-    /// A node is considered down if its recording ended this long ago. A running node's recording has no such gaps, because it gossips every second by default.
+    /// A node is considered down if its recording ended this long ago. A running node's recording has no such
+    /// gaps, because it gossips every second by default.
     const SILENCE_NS_MAX: u64 = 5_000_000_000;
     let is_up = at_ns <= replayed.ends_ns.saturating_add(SILENCE_NS_MAX);
     let hints = core.filter(|_| is_up).map(|core| core.status().hints()).unwrap_or_default();

@@ -15,7 +15,8 @@ pub enum TimeArg {
 impl FromStr for TimeArg {
     type Err = String;
 
-    /// Parses `2.31s`, or a date such as `2026-11-28T20:13:01.5Z`. The `T` can be a space, and the `Z` is optional.
+    /// Parses `2.31s`, or a date such as `2026-11-28T20:13:01.5Z`. The `T` can be a space, and the `Z` is
+    /// optional.
     fn from_str(text: &str) -> Result<Self, String> {
         let Ok(at) = humantime::parse_rfc3339_weak(text) else {
             return parse_time(text).map(Self::SinceStart);

@@ -38,7 +38,8 @@ pub struct Failure<'a> {
     pub report: &'a Report,
     pub cause: String,
     pub replay: String,
-    /// The text of the scenario that `replay` runs, if it is a corpus mutant. The seed alone cannot reproduce such a run.
+    /// The text of the scenario that `replay` runs, if it is a corpus mutant. The seed alone cannot reproduce
+    /// such a run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mutant: Option<String>,
     /// The index in [`Findings::groups`].

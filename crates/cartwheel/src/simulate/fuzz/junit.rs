@@ -25,7 +25,8 @@ pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
     let mut report = Report::new("cartwheel fuzz");
     report.add_test_suite(suite);
     let text = report.to_string().map_err(|error| error.to_string())?;
-    // Jenkins rejects a report with this attribute on `testsuites`, although it is allowed on each `testsuite`.
+    // Jenkins rejects a report with this attribute on `testsuites`, although it is allowed on each
+    // `testsuite`.
     files::write(path, &text.replacen(" skipped=\"0\"", "", 1))
 }
 

@@ -27,7 +27,8 @@ pub struct Totals {
     pub states: ReachedStates,
     /// For each fault in the scenario, the number of seeds in which it was never injected.
     pub missed_faults: BTreeMap<String, u64>,
-    /// In leader mode, the number of keys whose histories were checked, and the number that were not linearizable.
+    /// In leader mode, the number of keys whose histories were checked, and the number that were not
+    /// linearizable.
     pub linearizable: (u64, u64),
     /// The number of seeds with a `red` verdict that their scenario expects.
     pub expected_red: u64,

@@ -144,9 +144,10 @@ fn checks(findings: &Findings<'_>) -> Vec<String> {
     }
     let (held, unchecked): (Vec<_>, Vec<_>) = cases.into_iter().partition(|(_, cases)| *cases > 0);
     let lists = [("held", held), ("not checked", unchecked)].into_iter().filter(|(_, list)| !list.is_empty());
-    let mut rows = Vec::from_iter(
-        lists.map(|(label, list)| row(label, Vec::from_iter(list.into_iter().map(|entry| entry.0)).join(", "))),
-    );
+    let mut rows =
+        Vec::from_iter(lists.map(|(label, list)| {
+            row(label, Vec::from_iter(list.into_iter().map(|entry| entry.0)).join(", "))
+        }));
     rows.extend(text::exemptions(judgement));
     rows
 }
@@ -164,7 +165,9 @@ fn expected_red(findings: &Findings<'_>) -> Option<String> {
 fn all_checks(findings: &Findings<'_>) -> Vec<String> {
     let mut rows = text::judges(&findings.campaign.judgement, findings.totals.lost_writes);
     let words = "The responses for each key fit one order";
-    rows.extend(linearizability(findings).map(|verdict| row(Report::LINEARIZABLE, format!("{words}: {verdict}"))));
+    rows.extend(
+        linearizability(findings).map(|verdict| row(Report::LINEARIZABLE, format!("{words}: {verdict}"))),
+    );
     rows
 }
 

@@ -1,6 +1,7 @@
 //! Triage of a campaign's failures: grouping them and examining the first seed of each group.
 //!
-//! `--shrink` and `--triage` limit the total time across all groups. Each group gets an equal share of the remaining time, so a group that finishes early leaves more for later ones.
+//! `--shrink` and `--triage` limit the total time across all groups. Each group gets an equal share of the
+//! remaining time, so a group that finishes early leaves more for later ones.
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -44,7 +45,8 @@ impl<'a> Triage<'a> {
 
     /// Groups the failures by check and kind of cause, in the order of their first seeds.
     ///
-    /// Determining a cause takes another run. Once time runs out, the remaining failures are grouped by check alone.
+    /// Determining a cause takes another run. Once time runs out, the remaining failures are grouped by check
+    /// alone.
     pub fn group(&mut self) -> Vec<Group> {
         let began = Instant::now();
         let reports = &self.campaign.failures;
@@ -61,7 +63,8 @@ impl<'a> Triage<'a> {
         !(self.shrink_left.is_zero() && self.triage_left.is_zero())
     }
 
-    /// Shrinks and explains `failure`, the first of `group`, and runs its scenario with other seeds. `groups_left` includes this one.
+    /// Shrinks and explains `failure`, the first of `group`, and runs its scenario with other seeds.
+    /// `groups_left` includes this one.
     pub fn examine(
         &mut self,
         group: &mut Group,
@@ -129,7 +132,8 @@ impl<'a> Triage<'a> {
         (seeds > 0).then_some(Recurrence { seeds, failures, other_failures })
     }
 
-    /// Returns the command that runs `scenario` with many seeds. A swarm scenario is written to a file for this purpose.
+    /// Returns the command that runs `scenario` with many seeds. A swarm scenario is written to a file for
+    /// this purpose.
     fn retest(
         &self,
         scenario: &Scenario,
@@ -155,7 +159,8 @@ impl<'a> Triage<'a> {
         Ok(Retest { command, file: path.display().to_string(), scenario: text })
     }
 
-    /// Calls `work` on each of `items` in parallel. Items that have not started when `time` runs out or a signal arrives yield `None`.
+    /// Calls `work` on each of `items` in parallel. Items that have not started when `time` runs out or a
+    /// signal arrives yield `None`.
     fn map_within<I: Sync, T: Send + Sync>(
         &self,
         what: &'static str,

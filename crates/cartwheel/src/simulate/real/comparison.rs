@@ -44,7 +44,8 @@ impl Comparison {
         let figure = |path: String| {
             // Reports omit counters that are 0.
             let absent = if path.starts_with("counters.") { Value::from(0) } else { Value::Null };
-            let value = |report: &Value| path.split('.').try_fold(report, |parent, name| parent.get(name)).cloned();
+            let value =
+                |report: &Value| path.split('.').try_fold(report, |parent, name| parent.get(name)).cloned();
             let [simulated, real] = reports.each_ref().map(|report| value(report).unwrap_or(absent.clone()));
             (path, Figure { simulated, real })
         };

@@ -1,6 +1,8 @@
 //! Comparison of a sweep's combinations by their means and by paired differences.
 //!
-//! All combinations run with the same seeds. As far as possible, a seed produces the same clients and faults in each of them, so the difference between two runs of one seed has less variance than the runs themselves.
+//! All combinations run with the same seeds. As far as possible, a seed produces the same clients and faults
+//! in each of them, so the difference between two runs of one seed has less variance than the runs
+//! themselves.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,9 +19,11 @@ const USUAL_COLUMNS: [&str; 4] = ["availability", "stale_reads/gets_succeeded", 
 
 #[derive(clap::Args)]
 pub struct ComparisonArgs {
-    /// Column to compare and plot, such as get_p99_us, or a ratio, such as stale_reads/gets_succeeded (can be repeated).
+    /// Column to compare and plot, such as get_p99_us, or a ratio, such as stale_reads/gets_succeeded (can be
+    /// repeated).
     ///
-    /// By default, the summary compares availability, stale reads and p99 latency, and the plot shows availability.
+    /// By default, the summary compares availability, stale reads and p99 latency, and the plot shows
+    /// availability.
     #[arg(long, value_name = "NAME[/NAME]", value_delimiter = ',')]
     column: Vec<String>,
     #[command(flatten)]
@@ -51,7 +55,8 @@ impl ComparisonArgs {
         let Some(combinations) = Combinations::of(frame) else { return Ok(()) };
         let quantities = self.quantities(frame, &USUAL_COLUMNS)?;
         if !self.column.is_empty() {
-            let means = combinations.table(0, &quantities, |runs, quantity| Some(quantity.estimate(runs)?.to_string()));
+            let means = combinations
+                .table(0, &quantities, |runs, quantity| Some(quantity.estimate(runs)?.to_string()));
             print_line(&format!("\nmeans over the seeds, with 95 % confidence intervals:\n{means}"));
         }
         if let [first, _, ..] = combinations.runs[..] {
@@ -86,8 +91,9 @@ impl<'a> Quantity<'a> {
         let position = |name: &str| {
             numbers().find(|(_, column)| column.name == name).map(|(index, _)| index).ok_or_else(|| {
                 let similarity = |column: &Column| strsim::jaro_winkler(name, &column.name);
-                let nearest =
-                    numbers().map(|(_, column)| column).max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+                let nearest = numbers()
+                    .map(|(_, column)| column)
+                    .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
                 let nearest = nearest.map_or("", |column| &column.name);
                 format!("--column {name}: no such numeric column; the closest match is {nearest}")
             })

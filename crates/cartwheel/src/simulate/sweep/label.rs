@@ -1,6 +1,7 @@
 //! Plot labels and units, derived from column names.
 //!
-//! The rules use only the name, because a merged table has no other information. A name that matches no rule is used as is, with spaces for underscores.
+//! The rules use only the name, because a merged table has no other information. A name that matches no rule
+//! is used as is, with spaces for underscores.
 
 use std::fmt;
 
@@ -19,7 +20,8 @@ enum Unit {
 
 use Unit::{Bytes, Count, Other, Share, Time};
 
-/// Patterns with their labels and units; the first match wins. The part matched by `*` is translated recursively, and its unit replaces `Count`.
+/// Patterns with their labels and units; the first match wins. The part matched by `*` is translated
+/// recursively, and its unit replaces `Count`.
 const RULES: &[(&str, &str, Unit)] = &[
     ("r", "read quorum R", Count),
     ("w", "write quorum W", Count),
@@ -189,7 +191,8 @@ pub fn value(column: &str, cell: &Cell) -> String {
 }
 
 impl Unit {
-    /// Returns the name of a unit in which `largest` has few digits, and the factor that converts values to it.
+    /// Returns the name of a unit in which `largest` has few digits, and the factor that converts values to
+    /// it.
     fn suiting(self, largest: f64) -> (&'static str, f64) {
         match self {
             Count => ("", 1.0),

@@ -1,4 +1,5 @@
-//! The columns that a sweep computes from each run's report, such as counters, latencies and invariant violations.
+//! The columns that a sweep computes from each run's report, such as counters, latencies and invariant
+//! violations.
 
 use std::fmt::Debug;
 
@@ -55,7 +56,8 @@ pub fn measures() -> Vec<Measure> {
     ]);
     all.extend(Counter::ALL.iter().map(|&counter| {
         Measure::new(counter.name(), Kind::Int, move |report| {
-            // The simulator cannot detect stale reads or false conflicts for data types. Only runs with data types have the `Merged` invariant.
+            // The simulator cannot detect stale reads or false conflicts for data types. Only runs with data
+            // types have the `Merged` invariant.
             let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
                 || report.violations_of(Promise::Merged).is_none();
             if is_known { count(report.count_of(counter)) } else { Cell::Null }
@@ -134,7 +136,9 @@ fn add_measurements(all: &mut Vec<Measure>) {
         Measure::new("gap_us", Kind::Int, |report| report.measurements.gap_us.into()),
         Measure::count("conflicts", |report| report.measurements.conflicts),
         Measure::new("elections", Kind::Int, |report| report.measurements.elections.into()),
-        Measure::new("linearizable_broken", Kind::Int, |report| violations(report.oracles.get(Report::LINEARIZABLE))),
+        Measure::new("linearizable_broken", Kind::Int, |report| {
+            violations(report.oracles.get(Report::LINEARIZABLE))
+        }),
         bytes_measure(Traffic::Log),
     ]);
     all.extend(Service::ALL.iter().map(|service| {
@@ -143,7 +147,9 @@ fn add_measurements(all: &mut Vec<Measure>) {
         })
     }));
     all.push(Measure::new("converge_broken", Kind::Int, |report| violations(report.oracles.get("Converge"))));
-    all.push(Measure::new("false_suspicions", Kind::Int, |report| report.measurements.false_suspicions.into()));
+    all.push(Measure::new("false_suspicions", Kind::Int, |report| {
+        report.measurements.false_suspicions.into()
+    }));
 }
 
 fn bytes_measure(traffic: Traffic) -> Measure {

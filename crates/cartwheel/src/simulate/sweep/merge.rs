@@ -1,4 +1,5 @@
-//! `cartwheel sweep merge` combines several tables into one, restoring the column order and types that a sweep writes.
+//! `cartwheel sweep merge` combines several tables into one, restoring the column order and types that a
+//! sweep writes.
 
 mod input;
 
@@ -52,11 +53,8 @@ fn warn_of_several_builds(frame: &Frame) {
 fn merge(inputs: &[Input]) -> Result<Frame, String> {
     check_column_names(inputs)?;
     let metadata = common_metadata(inputs)?;
-    let model = inputs
-        .iter()
-        .find(|input| !input.metadata.is_empty())
-        .or(inputs.first())
-        .ok_or("no input tables")?;
+    let model =
+        inputs.iter().find(|input| !input.metadata.is_empty()).or(inputs.first()).ok_or("no input tables")?;
     if model.position(RUN).is_none() {
         return Err(format!("{}: no integer column `{RUN}`", model.path.display()));
     }
@@ -101,7 +99,8 @@ fn check_column_names(inputs: &[Input]) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the column names in a sweep's order: run, settings, seed, measures. Unknown columns count as settings, unless they were appended after the seed in a table that starts with the run.
+/// Returns the column names in a sweep's order: run, settings, seed, measures. Unknown columns count as
+/// settings, unless they were appended after the seed in a table that starts with the run.
 fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
     let measure = |name: &String| measures.iter().position(|measure| measure.name == *name);
     let first_measure = input.names.iter().position(|name| measure(name).is_some());
@@ -117,7 +116,8 @@ fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
     names
 }
 
-/// Returns the metadata shared by the tables, ignoring those that have none. Fails if they belong to different sweeps.
+/// Returns the metadata shared by the tables, ignoring those that have none. Fails if they belong to
+/// different sweeps.
 fn common_metadata(inputs: &[Input]) -> Result<Metadata, String> {
     let mut known = inputs.iter().filter(|input| !input.metadata.is_empty());
     let Some(first) = known.next() else { return Ok(Metadata::new()) };
@@ -136,7 +136,8 @@ fn common_metadata(inputs: &[Input]) -> Result<Metadata, String> {
     Ok(first.metadata.clone())
 }
 
-/// Returns the type that the sweep wrote, if a table still has its metadata. Otherwise returns the narrowest type that fits all values, preferring types declared by Parquet tables.
+/// Returns the type that the sweep wrote, if a table still has its metadata. Otherwise returns the narrowest
+/// type that fits all values, preferring types declared by Parquet tables.
 fn kind_of_setting(name: &str, inputs: &[Input]) -> Kind {
     if [RUN, "seed"].contains(&name) {
         return Kind::Int;
@@ -279,10 +280,7 @@ mod tests {
             ),
             ("run,trace_digest\n0,12345678901234500000000000000000\n", "expected 32 hexadecimal"),
             ("run,seed\n\n0,1.23457E+15\n", "a:3: seed: `1.23457E+15`; a spreadsheet has rounded it"),
-            (
-                "run;events\n0;1.200\n",
-                "a:2: events: `1.200`; the separator could mark decimals or thousands",
-            ),
+            ("run;events\n0;1.200\n", "a:2: events: `1.200`; the separator could mark decimals or thousands"),
             ("run,seed,events\n0,1,5\n1,2", "a:3: the row ends before the last column"),
         ] {
             let error = wrong(vec![texts(text)]);

@@ -23,7 +23,8 @@ const COMBINATIONS_MAX: usize = 100_000;
 /// The column with the file name, when several files are swept.
 const SCENARIO: &str = "scenario";
 
-/// All runs of a sweep: every combination of values with every seed. The first setting varies slowest. Multiple files count as the last setting.
+/// All runs of a sweep: every combination of values with every seed. The first setting varies slowest.
+/// Multiple files count as the last setting.
 pub struct Plan {
     scenarios: Vec<Scenario>,
     settings: Vec<Vec<Cell>>,
@@ -35,9 +36,11 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Loads the scenario for every combination up front, so that an invalid setting is not discovered hours later.
+    /// Loads the scenario for every combination up front, so that an invalid setting is not discovered hours
+    /// later.
     pub fn new(paths: &[PathBuf], varied: &[VariedSetting], seeds: Range<u64>) -> Result<Self, String> {
-        let is_repeated = |&index: &usize| varied[..index].iter().any(|other| other.path() == varied[index].path());
+        let is_repeated =
+            |&index: &usize| varied[..index].iter().any(|other| other.path() == varied[index].path());
         if let Some(twice) = (1..varied.len()).find(is_repeated) {
             return Err(format!("--vary {}: specified twice", varied[twice].path()));
         }
@@ -136,7 +139,8 @@ fn names(paths: &[PathBuf]) -> Result<Vec<String>, String> {
         .ok_or_else(|| "a scenario occurs twice".into())
 }
 
-/// Drops the file's seed, which a sweep does not use. A seed can be 2^63 or more, which a `Table` cannot represent.
+/// Drops the file's seed, which a sweep does not use. A seed can be 2^63 or more, which a `Table` cannot
+/// represent.
 fn parse_without_seed(text: &str) -> Result<Table, toml::de::Error> {
     let mut document = DeTable::parse(text)?;
     document.get_mut().remove("seed");
@@ -155,7 +159,8 @@ fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measur
     columns
 }
 
-/// Builds the metadata. It is independent of shard and machine, so that a merged table equals one from a single machine.
+/// Builds the metadata. It is independent of shard and machine, so that a merged table equals one from a
+/// single machine.
 fn metadata(files: &[File<'_>], varied: &[VariedSetting], seeds: &Range<u64>, rows: u64) -> Metadata {
     let names: String =
         files.iter().map(|file| format!(" {}", quoted(file.path.file_name().unwrap_or_default()))).collect();

@@ -17,18 +17,21 @@ use crate::simulate::timeline;
 
 #[derive(clap::Args)]
 pub struct PlotArgs {
-    /// Plot the columns against the first varied setting, with one line per combination of the other settings.
+    /// Plot the columns against the first varied setting, with one line per combination of the other
+    /// settings.
     #[arg(long, value_name = "FILE.svg")]
     plot: Option<PathBuf>,
     /// Plot cumulative distributions instead, with one line per combination.
     ///
-    /// get_latency_us, put_latency_us and behind_us have one sample per successful request, across all seeds. A column name has one sample per run.
+    /// get_latency_us, put_latency_us and behind_us have one sample per successful request, across all seeds.
+    /// A column name has one sample per run.
     #[arg(long, value_name = "NAME", value_delimiter = ',', requires = "plot")]
     cdf: Vec<String>,
     /// Plot successful requests and their latency over time instead, for the first seed of each combination.
     #[arg(long, requires = "plot", conflicts_with_all = ["cdf", "log"])]
     over_time: bool,
-    /// Use a log scale for these axes. For a distribution, y stretches the tail so that 90 %, 99 % and 99.9 % are evenly spaced.
+    /// Use a log scale for these axes. For a distribution, y stretches the tail so that 90 %, 99 % and 99.9 %
+    /// are evenly spaced.
     #[arg(long, value_name = "AXES", value_delimiter = ',', requires = "plot")]
     log: Vec<Axis>,
 }
@@ -130,7 +133,9 @@ impl PlotArgs {
         let (x_label, x, places) = combinations.horizontal_axis();
         let has_names = matches!(x, Scale::Names(_));
         if has_names && self.log.contains(&Axis::X) {
-            return Err(format!("--log x: the values of \"{x_label}\" are not all numbers; omit this option"));
+            return Err(format!(
+                "--log x: the values of \"{x_label}\" are not all numbers; omit this option"
+            ));
         }
         let unknown = Estimate { mean: f64::NAN, margin: None };
         let estimates: Vec<_> =
@@ -281,7 +286,8 @@ fn index_in<T: PartialEq>(items: &mut Vec<T>, item: T) -> usize {
     })
 }
 
-/// Picks a logarithmic scale for values such as 1, 4, 16, 64, most of which are much closer to the lowest than to the highest.
+/// Picks a logarithmic scale for values such as 1, 4, 16, 64, most of which are much closer to the lowest
+/// than to the highest.
 fn scale_for(mut values: Vec<f64>) -> Scale {
     values.sort_by(f64::total_cmp);
     values.dedup();

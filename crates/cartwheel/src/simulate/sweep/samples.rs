@@ -43,8 +43,10 @@ struct Collected {
 impl Samples {
     /// Names that are not in [`REQUEST_QUANTITIES`] are ignored.
     pub fn new(names: &[String], keeps_courses: bool, runs_per_combination: u64) -> Self {
-        let quantities =
-            REQUEST_QUANTITIES.into_iter().filter(|quantity| names.iter().any(|name| name == quantity.name)).collect();
+        let quantities = REQUEST_QUANTITIES
+            .into_iter()
+            .filter(|quantity| names.iter().any(|name| name == quantity.name))
+            .collect();
         Self { quantities, keeps_courses, runs_per_combination, collected: Mutex::default() }
     }
 

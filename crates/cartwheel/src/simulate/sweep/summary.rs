@@ -4,12 +4,14 @@ use super::measure::MISSED_FAULTS;
 use crate::common::table::Table;
 use crate::simulate::data_file::frame::{Cell, Frame, RUN, text};
 
-/// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number and the seed. Returns `None` if there are no rows or a column is missing.
+/// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the
+/// run number and the seed. Returns `None` if there are no rows or a column is missing.
 pub fn summary(frame: &Frame) -> Option<Table> {
     let run = frame.position(RUN)?;
     let seed = frame.position("seed")?;
     let settings = run + 1..seed;
-    let mut header: Vec<&str> = frame.columns[settings.clone()].iter().map(|column| column.name.as_str()).collect();
+    let mut header: Vec<&str> =
+        frame.columns[settings.clone()].iter().map(|column| column.name.as_str()).collect();
     header.extend(["runs", "green", "availability", "lost writes", "stale reads", "stale"]);
     header.extend(["get p99 ms", "put p99 ms"]);
     let mut table = Table::new(header);

@@ -8,7 +8,8 @@ use toml::{Table, Value};
 use crate::common::output::quoted;
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
 
-/// The top-level keys of a scenario file that can be varied. Every other name without a path belongs to `[cluster]`.
+/// The top-level keys of a scenario file that can be varied. Every other name without a path belongs to
+/// `[cluster]`.
 const TOP_LEVEL_KEYS: [&str; 13] = [
     "duration",
     "settle",
@@ -76,7 +77,8 @@ impl VariedSetting {
         other.path.starts_with(&self.path)
     }
 
-    /// Returns the setting's column. The `cluster_` prefix is dropped, unless `is_taken` reports that the shorter name is in use.
+    /// Returns the setting's column. The `cluster_` prefix is dropped, unless `is_taken` reports that the
+    /// shorter name is in use.
     pub fn column(&self, is_taken: impl Fn(&str) -> bool) -> Column {
         let path = self.path().replace(['.', '['], "_").replace(']', "");
         let name = path.strip_prefix("cluster_").unwrap_or(&path);
@@ -225,7 +227,8 @@ fn list(text: &str) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
     let mut values = Vec::new();
     for item in split(text) {
         let is_name = |name: &str| {
-            !name.trim().is_empty() && name.chars().all(|letter| letter.is_alphanumeric() || " _-+%".contains(letter))
+            !name.trim().is_empty()
+                && name.chars().all(|letter| letter.is_alphanumeric() || " _-+%".contains(letter))
         };
         let named = item.split_once('=').filter(|(name, _)| is_name(name));
         let name = named.map(|(name, _)| name.trim().to_owned());

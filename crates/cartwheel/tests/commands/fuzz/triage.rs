@@ -30,7 +30,8 @@ fn lossy_directory() -> tempfile::TempDir {
     directory
 }
 
-/// Runs the printed retest command. It must fail with the planted bug, and its first seed must pass without it.
+/// Runs the printed retest command. It must fail with the planted bug, and its first seed must pass without
+/// it.
 fn assert_tests_the_fix(directory: &Path, group: &Value) {
     let command = group["retest"]["command"].as_str().unwrap();
     let red = format!("{command} --shrink 0s --triage 0s --failures again");

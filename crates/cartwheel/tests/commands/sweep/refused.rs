@@ -40,7 +40,8 @@ fn the_file_name_must_determine_the_format() {
         run_refused(here, &["missing.toml", "-o", "all.csv"]).starts_with("missing.toml: cannot read it")
     );
     assert!(
-        run_refused(here, &["small.toml", "--vary", "r=1", "--vary", "cluster.r=2"]).contains("specified twice")
+        run_refused(here, &["small.toml", "--vary", "r=1", "--vary", "cluster.r=2"])
+            .contains("specified twice")
     );
 }
 

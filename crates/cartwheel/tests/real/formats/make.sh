@@ -1,10 +1,12 @@
 #!/bin/sh
-# Creates data.tar.gz, backup.tar.gz and, if the release can, export.jsonl in a folder. Run it with the binary of that release:
+# Creates data.tar.gz, backup.tar.gz and, if the release can, export.jsonl in a folder. Run it with the binary
+# of that release:
 #
 #     unshare -rn faketime --exclude-monotonic -m -f -2y ./make.sh /path/to/cartwheel 2
 #
-# `unshare` creates a separate network, so that the addresses stored in the data can be ones where nothing listens on other machines.
-# `faketime` ensures that the short TTLs have expired even on a machine whose clock is behind.
+# `unshare` creates a separate network, so that the addresses stored in the data can be ones where nothing
+# listens on other machines. `faketime` ensures that the short TTLs have expired even on a machine whose clock
+# is behind.
 set -eu
 cartwheel=$(realpath "$1")
 here=$(realpath "$2")
@@ -86,7 +88,8 @@ if can_export; then
     "$cartwheel" export "$here/export.jsonl" --node http://127.0.0.1:8001
     put -d over "$keys/expired-before?ttl=1"
 fi
-# The journal holds later updates of a large set as deltas. Kill the node, so that it leaves its journal behind.
+# The journal holds later updates of a large set as deltas. Kill the node, so that it leaves its journal
+# behind.
 signal=TERM
 if has_format_3; then
     signal=KILL

@@ -1,4 +1,5 @@
-//! Puts new keys with both clients, and deletes every other one. `ci/one_fault_load.py` does the same as [`visit`].
+//! Puts new keys with both clients, and deletes every other one. `ci/one_fault_load.py` does the same as
+//! [`visit`].
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -78,7 +79,8 @@ impl Load {
         Self { hurry_until, workers, python: python.expect("Python"), python_output }
     }
 
-    /// Makes the workers run without pausing, and returns while they do, so that a fault hits writes at every stage.
+    /// Makes the workers run without pausing, and returns while they do, so that a fault hits writes at every
+    /// stage.
     pub fn hurry(&mut self) {
         self.hurry_until.send_replace(Instant::now() + 2 * REST);
         writeln!(self.python.stdin.as_mut().expect("a pipe")).expect("Python runs");

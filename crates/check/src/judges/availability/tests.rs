@@ -8,7 +8,8 @@ fn outage(part: Part, from_ms: u64, until_ms: u64) -> Outage {
     Outage { part, period: from_ms * MS..=until_ms * MS, is_total: true }
 }
 
-/// An attempt at node 1 of 5 that starts at 5.0 s and times out at 5.2 s. It needs two nodes, and its homes are 2, 3 and 4.
+/// An attempt at node 1 of 5 that starts at 5.0 s and times out at 5.2 s. It needs two nodes, and its homes
+/// are 2, 3 and 4.
 struct Fixture {
     failure: Failure,
     outcome: Outcome,

@@ -6,7 +6,8 @@ use crate::replica::test_node::TestNode;
 use crate::time::WallTime;
 use crate::version::{Actor, Dot, Expiry, Value, Version, VersionVector};
 
-/// Stands in for the disk and the peer until the node lists the keys of some leaves. The node has no keys, and the trees differ in 256 leaves.
+/// Stands in for the disk and the peer until the node lists the keys of some leaves. The node has no keys,
+/// and the trees differ in 256 leaves.
 fn next_list(node: &mut TestNode, exchanges: &mut Exchanges) -> Vec<Leaf> {
     loop {
         let (op, peer) = running(exchanges);
@@ -64,7 +65,8 @@ fn answer_list(node: &mut TestNode, exchanges: &mut Exchanges, leaves: Vec<Leaf>
     node.run(|cx| exchanges.on_keys_differ(cx, peer, question, keys));
 }
 
-/// The peer has 400 keys per leaf. If the node asked for 256 leaves at once, the peer's store would refuse to list that many keys, and the node would retry the same request forever.
+/// The peer has 400 keys per leaf. If the node asked for 256 leaves at once, the peer's store would refuse to
+/// list that many keys, and the node would retry the same request forever.
 #[test]
 fn an_empty_home_lists_few_leaves_until_it_knows_how_many_keys_the_peer_has() {
     let mut node = TestNode::with(|config| config.background_latency_target = None);

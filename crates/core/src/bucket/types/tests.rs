@@ -182,7 +182,11 @@ fn a_type_is_created_then_activated_and_then_can_only_be_changed() {
     assert_eq!(cluster.create_type(me, name.clone(), Props::default()), Ok(()));
     assert!(!cluster.has_type(&name), "not yet visible to clients");
     assert_eq!(cluster.set_type_props(me, &name, one.clone()), Err(TypeError::NotActive));
-    assert_eq!(cluster.create_type(me, name.clone(), one.clone()), Ok(()), "an inactive type can be created again");
+    assert_eq!(
+        cluster.create_type(me, name.clone(), one.clone()),
+        Ok(()),
+        "an inactive type can be created again"
+    );
     assert_eq!(cluster.activate_type(&name), Ok(()));
     assert_eq!(cluster.activate_type(&name), Ok(()), "activation is idempotent");
     assert!(cluster.has_type(&name));

@@ -1,6 +1,8 @@
 //! Digest reads: a large value crosses the network only once if all replicas agree on it.
 //!
-//! The coordinator reads its own copy, or asks one home for its full state, and asks the others for a digest. A digest counts as a reply as soon as some node has sent the matching state. If none has, the coordinator requests the state from a node that sent the digest.
+//! The coordinator reads its own copy, or asks one home for its full state, and asks the others for a digest.
+//! A digest counts as a reply as soon as some node has sent the matching state. If none has, the coordinator
+//! requests the state from a node that sent the digest.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -21,7 +23,8 @@ const STATE_WAIT_MIN: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
 pub(super) struct Digests {
-    /// The home that is asked for its full state. `None` if this node reads its own copy, or no home is available.
+    /// The home that is asked for its full state. `None` if this node reads its own copy, or no home is
+    /// available.
     pub source: Option<NodeId>,
     /// How long a node has to send its state: twice the latency of the slowest digest.
     pub state_wait: Duration,
@@ -159,7 +162,8 @@ impl ReplicaRead {
     }
 }
 
-/// Returns the indexes of the nodes to ask for their states: one for each digest whose state is not already expected.
+/// Returns the indexes of the nodes to ask for their states: one for each digest whose state is not already
+/// expected.
 fn states_to_request(nodes: &[ExpectedReply]) -> Vec<usize> {
     let mut requested: Vec<(usize, Digest)> = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
@@ -180,7 +184,8 @@ mod tests {
     use super::*;
     use alloc::collections::BTreeSet;
 
-    /// A node of the model: its state, what the get knows about it, and whether it sends its state when it is asked.
+    /// A node of the model: its state, what the get knows about it, and whether it sends its state when it is
+    /// asked.
     #[derive(Clone, Copy)]
     struct Home {
         digest: Digest,
@@ -188,7 +193,8 @@ mod tests {
         is_slow: bool,
     }
 
-    /// Simulates a get, and returns the digests of all states that were sent, in order. The first home is asked for its state, and all others send digests. A slow home never sends its state.
+    /// Simulates a get, and returns the digests of all states that were sent, in order. The first home is
+    /// asked for its state, and all others send digests. A slow home never sends its state.
     fn states_sent(homes: &[(u8, bool)]) -> Vec<Digest> {
         let mut sent: Vec<Digest> = Vec::new();
         let mut homes: Vec<Home> = homes
@@ -204,7 +210,10 @@ mod tests {
         loop {
             let expected: Vec<ExpectedReply> = homes.iter().map(|home| home.expected).collect();
             for index in states_to_request(&expected) {
-                assert!(matches!(homes[index].expected, ExpectedReply::Nothing(_)), "each node is asked once");
+                assert!(
+                    matches!(homes[index].expected, ExpectedReply::Nothing(_)),
+                    "each node is asked once"
+                );
                 homes[index].expected = ExpectedReply::State(Some(homes[index].digest));
             }
             let Some(asked) = homes.iter_mut().find(|home| matches!(home.expected, ExpectedReply::State(_)))

@@ -1,4 +1,5 @@
-//! Hedged reads: a [read policy](crate::read_policy) asks some homes only after a delay, if the get has not responded by then.
+//! Hedged reads: a [read policy](crate::read_policy) asks some homes only after a delay, if the get has not
+//! responded by then.
 
 use alloc::vec::Vec;
 
@@ -52,7 +53,8 @@ impl Gets {
 }
 
 impl Get {
-    /// Sends the delayed reads that are due, and as many others as the quorum needs. Sends none after the response.
+    /// Sends the delayed reads that are due, and as many others as the quorum needs. Sends none after the
+    /// response.
     pub(super) fn send_delayed_reads(&mut self, cx: &mut Cx, op: OpId) {
         let Needs { total, homes, .. } = self.tally.needs();
         while self.caller.is_some()

@@ -23,7 +23,8 @@ impl Gets {
         self.running.get(&op).map(|get| get.key.clone())
     }
 
-    /// Returns whether a get of `key` is running. One that has responded counts, because it may still repair a home.
+    /// Returns whether a get of `key` is running. One that has responded counts, because it may still repair
+    /// a home.
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.values().any(|get| get.key == *key)
     }

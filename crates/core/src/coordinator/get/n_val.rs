@@ -2,10 +2,13 @@
 //!
 //! R replies are not always enough for such a key:
 //!
-//! - Before it responds "not found", the coordinator reads from the other homes of the partition. One of them may have been a fallback for a home that was down, or a home when the key was written.
-//! - If `n_val` has changed, a majority of the current homes may miss what a majority of the former ones acknowledged. So the get needs enough replies for every `n_val` that the key may have had.
+//! - Before it responds "not found", the coordinator reads from the other homes of the partition. One of them
+//!   may have been a fallback for a home that was down, or a home when the key was written.
+//! - If `n_val` has changed, a majority of the current homes may miss what a majority of the former ones
+//!   acknowledged. So the get needs enough replies for every `n_val` that the key may have had.
 //!
-//! In neither case does it wait for a node that is suspected, or silent for [`Config::replica_timeout`](crate::Config).
+//! In neither case does it wait for a node that is suspected, or silent for
+//! [`Config::replica_timeout`](crate::Config).
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
@@ -19,9 +22,11 @@ use crate::key::Key;
 
 #[derive(Debug)]
 pub(super) struct OtherHomes {
-    /// All N homes of the partition, starting with those of the key. Empty if the key has always had all of them.
+    /// All N homes of the partition, starting with those of the key. Empty if the key has always had all of
+    /// them.
     of_partition: Vec<NodeId>,
-    /// The numbers of homes with which the key may have been written. `None` if that number has never changed.
+    /// The numbers of homes with which the key may have been written. `None` if that number has never
+    /// changed.
     counts: Option<RangeInclusive<u8>>,
 }
 
@@ -47,7 +52,8 @@ impl OtherHomes {
     }
 }
 
-/// Returns the numbers of homes with which `key` may have been written, or `None` if there is only one. A request whose `n` is lower than its bucket's reads no more than `n` homes.
+/// Returns the numbers of homes with which `key` may have been written, or `None` if there is only one. A
+/// request whose `n` is lower than its bucket's reads no more than `n` homes.
 fn home_counts(cx: &Cx, key: &Key, n: u8) -> Option<RangeInclusive<u8>> {
     let cluster = &cx.env.cluster;
     if cluster.props.is_empty() && cluster.types.is_empty() {
@@ -67,7 +73,8 @@ impl Get {
         }
     }
 
-    /// Reads from the partition's other homes if the key's own do not have it. Returns `true` if their replies are needed.
+    /// Reads from the partition's other homes if the key's own do not have it. Returns `true` if their
+    /// replies are needed.
     pub(super) fn search_other_homes(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let cluster_n = cx.env.cluster.homes_per_get();
         let must_search = self.merged.is_empty() && self.tally.needs().n < cluster_n;
@@ -83,7 +90,8 @@ impl Get {
         let lacks_replies = |count: u8| {
             let homes = self.other_homes.first(count);
             let reads = || self.reads.iter().filter(|read| homes.contains(&read.node));
-            // If a majority of these homes has acknowledged a write, any half of them includes one that has it.
+            // If a majority of these homes has acknowledged a write, any half of them includes one that has
+            // it.
             let replies = reads().filter(|read| read.state().is_some()).count();
             replies < usize::from(count.div_ceil(2)) && reads().any(|read| read.may_reply(cx))
         };
@@ -93,7 +101,8 @@ impl Get {
         counts.filter(is_uncovered).any(lacks_replies)
     }
 
-    /// Reads from those of the partition's first `count` homes that are available and have not been asked yet.
+    /// Reads from those of the partition's first `count` homes that are available and have not been asked
+    /// yet.
     fn read_from_first_homes(&mut self, cx: &mut Cx, op: OpId, count: u8) {
         for index in 0..self.other_homes.first(count).len() {
             let node = self.other_homes.of_partition[index];

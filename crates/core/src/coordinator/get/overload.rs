@@ -9,7 +9,8 @@ use crate::key::Key;
 use crate::message::ReplicaError;
 
 impl Gets {
-    /// Rejects a get if this node has a backlog and too many homes are rejecting reads. Reading from the others would be wasted work.
+    /// Rejects a get if this node has a backlog and too many homes are rejecting reads. Reading from the
+    /// others would be wasted work.
     pub fn admit(&self, cx: &Cx, key: &Key, needs: Needs) -> Result<(), ClientError> {
         if !cx.has_backlog() || cx.storage_is_stalled() {
             return Ok(());

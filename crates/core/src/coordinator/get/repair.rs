@@ -1,4 +1,5 @@
-//! Read repair: sends the merged result of a get to the homes that replied with an older state (section 5 of the Dynamo paper).
+//! Read repair: sends the merged result of a get to the homes that replied with an older state (section 5 of
+//! the Dynamo paper).
 
 use alloc::vec::Vec;
 
@@ -47,7 +48,8 @@ impl Get {
     }
 
     fn repair(&self, cx: &mut Cx, node: NodeId) {
-        // This node may have handed the key off since the get started, and would then keep the new copy forever.
+        // This node may have handed the key off since the get started, and would then keep the new copy
+        // forever.
         if node == cx.me() && !cx.is_home(&self.key) {
             return;
         }

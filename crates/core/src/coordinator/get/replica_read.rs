@@ -21,7 +21,8 @@ pub(super) struct ReplicaRead {
     pub needs_state: bool,
     /// The digest that the node sent instead of its state.
     pub digest: Option<Digest>,
-    /// The node's state, or its error. If the node only sent a digest, this is the matching state from another node.
+    /// The node's state, or its error. If the node only sent a digest, this is the matching state from
+    /// another node.
     pub reply: Option<Result<Siblings, ReplicaError>>,
 }
 

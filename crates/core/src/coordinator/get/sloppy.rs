@@ -1,6 +1,9 @@
 //! Gets for which too few homes reply.
 //!
-//! The get asks fallbacks, which may have the key. If they do not, their replies can still complete the quorum, as in Dynamo and Riak: a stale cart is better than none. Such a *sloppy read* needs at least one meaningful reply, from a home that is caught up or a node with a copy. The other homes must be unreachable, because a home that is only slow is worth waiting for.
+//! The get asks fallbacks, which may have the key. If they do not, their replies can still complete the
+//! quorum, as in Dynamo and Riak: a stale cart is better than none. Such a *sloppy read* needs at least one
+//! meaningful reply, from a home that is caught up or a node with a copy. The other homes must be
+//! unreachable, because a home that is only slow is worth waiting for.
 //!
 //! The get fails when no node is left that could complete its quorum.
 
@@ -28,7 +31,8 @@ impl ReplicaRead {
         self.reply.is_none() && !cx.is_unreachable(self.node)
     }
 
-    /// Returns whether the node has ignored a ping: the failure detector's, or the one that this get sent after the replica timeout.
+    /// Returns whether the node has ignored a ping: the failure detector's, or the one that this get sent
+    /// after the replica timeout.
     fn is_unreachable(&self, cx: &Cx) -> bool {
         let age = cx.time().since(self.sent_at);
         self.node != cx.me()
@@ -43,7 +47,8 @@ impl ReplicaRead {
 }
 
 impl Get {
-    /// Counts the fallbacks without the key, if that meets the quorum and no better reply can be expected in time.
+    /// Counts the fallbacks without the key, if that meets the quorum and no better reply can be expected in
+    /// time.
     pub(super) fn try_sloppy_read(&mut self, cx: &Cx) {
         if !self.can_read_sloppily(cx) {
             return;
@@ -122,9 +127,12 @@ impl Get {
         ClientError::QuorumUnmet { quorum, needed, got }
     }
 
-    /// Returns the result of a get that has no quorum and no node left to ask, or `None` if a reply can still arrive.
+    /// Returns the result of a get that has no quorum and no node left to ask, or `None` if a reply can still
+    /// arrive.
     ///
-    /// If `notfound_ok` is off and no node has a copy, one "not found" from a home is enough to respond "not found". If some nodes have not replied, so many homes must lack the key that W nodes cannot have acknowledged a write.
+    /// If `notfound_ok` is off and no node has a copy, one "not found" from a home is enough to respond "not
+    /// found". If some nodes have not replied, so many homes must lack the key that W nodes cannot have
+    /// acknowledged a write.
     fn final_result(&self, cx: &Cx) -> Option<Result<Answer, ClientError>> {
         let has_key = !self.merged.is_empty() || self.has_digest();
         let have_all_replied = self.reads.iter().all(|read| read.reply.is_some());
@@ -138,7 +146,8 @@ impl Get {
         Some(Err(self.unmet_quorum()))
     }
 
-    /// Returns whether Riak's *basic quorum* is met: a majority of the homes lacks the key, and no node has returned a copy.
+    /// Returns whether Riak's *basic quorum* is met: a majority of the homes lacks the key, and no node has
+    /// returned a copy.
     pub(super) fn has_basic_quorum(&self) -> bool {
         let majority = usize::from(self.tally.needs().n / 2 + 1);
         let NotFoundRules { notfound_ok, basic_quorum } = self.not_found;

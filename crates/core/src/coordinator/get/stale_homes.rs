@@ -6,12 +6,14 @@ use crate::cx::Cx;
 use crate::id::OpId;
 
 impl Get {
-    /// Returns whether this get must find every acknowledged delete. Under a sloppy quorum any R homes may have missed one, so it reads from all homes and the first fallback.
+    /// Returns whether this get must find every acknowledged delete. Under a sloppy quorum any R homes may
+    /// have missed one, so it reads from all homes and the first fallback.
     pub(super) fn must_find_deletes(&self) -> bool {
         matches!(&self.caller, Some(GetCaller::Condition(put)) if matches!(put.purpose, ReadPurpose::CatchUp))
     }
 
-    /// Asks all homes if only recovering members have returned the value, because those may have forgotten its delete. Returns `true` if the other replies are needed.
+    /// Asks all homes if only recovering members have returned the value, because those may have forgotten
+    /// its delete. Returns `true` if the other replies are needed.
     pub(super) fn double_check_stale_homes(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let is_doubtful =
             self.tally.by().iter().all(|node| cx.env.cluster.is_lost(*node)) && self.merged.is_found();

@@ -1,4 +1,5 @@
-//! Replicas that do not reply: a get pings them, resends its reads, turns to fallbacks, and finally times out.
+//! Replicas that do not reply: a get pings them, resends its reads, turns to fallbacks, and finally times
+//! out.
 
 use alloc::vec::Vec;
 
@@ -73,7 +74,8 @@ impl Gets {
         self.advance(cx, op)
     }
 
-    /// Keeps a get that has responded alive while more replies are likely. Otherwise a distant home, which always replies late, would never be repaired.
+    /// Keeps a get that has responded alive while more replies are likely. Otherwise a distant home, which
+    /// always replies late, would never be repaired.
     fn wait_for_repair(&mut self, cx: &mut Cx, op: OpId) {
         let has_room = self.running.len() < cx.env.config.requests_max as usize / 8;
         let Some(get) = self.running.get_mut(&op) else { return };
@@ -129,7 +131,8 @@ impl Get {
         timeouts
     }
 
-    /// Pings the nodes whose reads are overdue, and resends the read to those that answer. The pauses grow with the age of the get, because the nodes may only be busy.
+    /// Pings the nodes whose reads are overdue, and resends the read to those that answer. The pauses grow
+    /// with the age of the get, because the nodes may only be busy.
     fn resend_reads(&mut self, cx: &mut Cx, op: OpId) {
         let now = cx.time();
         let interval = cx.env.config.replica_timeout;

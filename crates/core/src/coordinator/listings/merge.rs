@@ -31,7 +31,8 @@ pub(super) struct PartBuilder {
 }
 
 impl PartBuilder {
-    /// Returns whether the part has reached the size of a page, or the `most` entries that the caller still wants.
+    /// Returns whether the part has reached the size of a page, or the `most` entries that the caller still
+    /// wants.
     pub fn is_full(&self, most: usize) -> bool {
         self.entries.len() >= most.min(ENTRIES_PER_PAGE_MAX) || self.bytes >= PAGE_BYTES_MAX
     }
@@ -40,8 +41,8 @@ impl PartBuilder {
         self.entries.len()
     }
 
-    /// Merges entries in order, until the part is full or a source needs its next page. `last` is the last entry of the
-    /// listing so far. Entries up to `last` are duplicates, and are left out.
+    /// Merges entries in order, until the part is full or a source needs its next page. `last` is the last
+    /// entry of the listing so far. Entries up to `last` are duplicates, and are left out.
     pub fn take(&mut self, sources: &mut [&mut Source], last: &mut Option<Entry>, most: usize) {
         while !self.is_full(most) && !sources.iter().any(|source| source.needs_page()) {
             let some = sources.iter_mut().filter(|source| !source.entries.is_empty());

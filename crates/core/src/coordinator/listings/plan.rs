@@ -1,6 +1,8 @@
 //! Chooses the nodes that a listing reads from, and the partitions for each node.
 //!
-//! Finding the fewest nodes is the set cover problem, which is NP-hard, but a greedy choice is within a small factor of the optimum. On a ring where each node holds N consecutive partitions, it picks about one Nth of the nodes, like Riak's coverage plans.
+//! Finding the fewest nodes is the set cover problem, which is NP-hard, but a greedy choice is within a small
+//! factor of the optimum. On a ring where each node holds N consecutive partitions, it picks about one Nth of
+//! the nodes, like Riak's coverage plans.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -18,9 +20,11 @@ pub(super) struct Assignment {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct UncoveredPartition(pub Partition);
 
-/// Assigns each partition of `wanted` to one of its `homes`, starting with the node that holds most of the remaining partitions.
+/// Assigns each partition of `wanted` to one of its `homes`, starting with the node that holds most of the
+/// remaining partitions.
 ///
-/// Ties go to `me`, which needs no messages, and then to the nodes that follow `me` in ID order, so that different coordinators use different nodes.
+/// Ties go to `me`, which needs no messages, and then to the nodes that follow `me` in ID order, so that
+/// different coordinators use different nodes.
 pub(super) fn plan<Homes: IntoIterator<Item = NodeId>>(
     wanted: &[Partition],
     me: NodeId,
@@ -115,8 +119,8 @@ mod tests {
                 }
             }
 
-            /// Each node gets at least one partition that no earlier node holds. So there are never more nodes than
-            /// partitions.
+            /// Each node gets at least one partition that no earlier node holds. So there are never more
+            /// nodes than partitions.
             fn every_node_gets_at_least_one_partition(wanted: Vec<u32>, holds: Vec<(u64, u32)>) -> bool {
                 let wanted: BTreeSet<Partition> = wanted.into_iter().map(|index| Partition(index % 32)).collect();
                 let wanted: Vec<Partition> = wanted.into_iter().collect();

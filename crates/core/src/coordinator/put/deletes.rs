@@ -1,4 +1,5 @@
-//! Holds back the response to a delete while a home with a [lease](crate::coordinator::leases) has not stored it.
+//! Holds back the response to a delete while a home with a [lease](crate::coordinator::leases) has not stored
+//! it.
 
 use super::Puts;
 use super::running::Put;
@@ -10,7 +11,8 @@ use crate::replica::{Write, WriteContent};
 use crate::time::Instant;
 use crate::version::{Policy, Value};
 
-/// A write that can remove counts, or elements of a grow-only type. An operation on a node that missed it would bring them back.
+/// A write that can remove counts, or elements of a grow-only type. An operation on a node that missed it
+/// would bring them back.
 #[derive(Debug, Default)]
 pub(super) struct Delete {
     /// The expiry of the last lease that a home without the delete held when W was met.
@@ -37,7 +39,8 @@ impl Put {
         self.slots.homes_without_copy().filter(move |home| self.delete.is_some() && *home != me)
     }
 
-    /// Returns whether this put must not respond yet, although W is met. It never waits beyond a caller's deadline.
+    /// Returns whether this put must not respond yet, although W is met. It never waits beyond a caller's
+    /// deadline.
     pub(super) fn awaits_lease_holder(&mut self, cx: &Cx) -> bool {
         let ends = self.homes_without_delete(cx.me()).map(|home| cx.env.leases.granted_until(home));
         let Some(end) = ends.max() else { return false };

@@ -1,4 +1,6 @@
-//! The first half of hinted handoff (section 4.6 of the Dynamo paper): a write for an unavailable home goes to the next fallback in the preference list, with a *hint* that names the home. If no fallback is left, the coordinator stores the hint itself.
+//! The first half of hinted handoff (section 4.6 of the Dynamo paper): a write for an unavailable home goes
+//! to the next fallback in the preference list, with a *hint* that names the home. If no fallback is left,
+//! the coordinator stores the hint itself.
 //!
 //! The second half is [`HintDelivery`](crate::replica::HintDelivery).
 
@@ -39,7 +41,8 @@ impl Put {
         }
     }
 
-    /// Returns the update that stores a hint for `home` on this node. It includes the state, unless the local store issued the dot and so certainly has the write.
+    /// Returns the update that stores a hint for `home` on this node. It includes the state, unless the local
+    /// store issued the dot and so certainly has the write.
     fn local_hint(&self, cx: &Cx, home: NodeId) -> Update {
         let me = cx.me();
         match &self.new_state {
@@ -54,7 +57,8 @@ impl Put {
         }
     }
 
-    /// Counts the coordinator's own copy towards W, if it is a fallback and has a hint for a home that no other copy covers.
+    /// Counts the coordinator's own copy towards W, if it is a fallback and has a hint for a home that no
+    /// other copy covers.
     pub fn count_hinted_copy(&mut self, me: NodeId) {
         if self.request.needs.sloppy
             && let Some(sets) = self.slots.assign_coordinator_vote(me)
@@ -63,7 +67,8 @@ impl Put {
         }
     }
 
-    /// While ownership moves, replaces unavailable homes immediately. Homes of the other set can then count in their place, so the client does not have to wait for a timeout.
+    /// While ownership moves, replaces unavailable homes immediately. Homes of the other set can then count
+    /// in their place, so the client does not have to wait for a timeout.
     pub fn replace_unavailable_homes(&mut self, cx: &mut Cx, op: OpId) {
         if !self.request.needs.sloppy || !self.tally.is_joint() {
             return;
@@ -75,7 +80,8 @@ impl Put {
         }
     }
 
-    /// Resends the write without a hint to fallbacks that had no room for the hint, if W cannot be met otherwise. They hand the record off to all homes instead.
+    /// Resends the write without a hint to fallbacks that had no room for the hint, if W cannot be met
+    /// otherwise. They hand the record off to all homes instead.
     pub fn send_without_hints(&mut self, cx: &mut Cx, op: OpId) {
         while let Some(fallback) = self.slots.next_without_hint(self.request.needs.total) {
             self.send(cx, op, fallback, None);
@@ -105,7 +111,8 @@ impl Puts {
         self.advance(cx, op);
     }
 
-    /// Stores the write again, together with a hint for `home`. This node was a fallback, and has handed its record off in the meantime.
+    /// Stores the write again, together with a hint for `home`. This node was a fallback, and has handed its
+    /// record off in the meantime.
     pub fn on_record_missing(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
         let Some(put) = self.running.get(&op) else { return };
         let Some(NewState { siblings, .. }) = &put.new_state else {

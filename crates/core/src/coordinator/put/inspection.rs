@@ -29,7 +29,8 @@ impl Puts {
         self.running.values().any(|put| put.callers.is_empty())
     }
 
-    /// Returns whether a put of `key` is running. One that has responded counts, because it may still send its state.
+    /// Returns whether a put of `key` is running. One that has responded counts, because it may still send
+    /// its state.
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.values().any(|put| put.request.key == *key)
     }
@@ -39,7 +40,8 @@ impl Puts {
         self.running.get(&op).is_some_and(|put| put.local_write.is_stalled)
     }
 
-    /// Returns the oldest version of the ring that an unanswered put uses. A put that has no dot yet moves to the current ring when it gets one.
+    /// Returns the oldest version of the ring that an unanswered put uses. A put that has no dot yet moves to
+    /// the current ring when it gets one.
     pub fn oldest_ring(&self) -> Option<RingVersion> {
         let unanswered =
             self.running.values().filter(|put| !put.callers.is_empty() && put.new_state.is_some());

@@ -16,7 +16,9 @@ use crate::version::SIBLINGS_MAX;
 impl Puts {
     /// Handles an update that the local store could not apply or sync.
     ///
-    /// If it was not applied, nothing has been stored or sent, so this returns the requests for another node to coordinate. If only the sync failed, the new state has already been sent. A fallback then replaces this node, and the others may meet W without it.
+    /// If it was not applied, nothing has been stored or sent, so this returns the requests for another node
+    /// to coordinate. If only the sync failed, the new state has already been sent. A fallback then replaces
+    /// this node, and the others may meet W without it.
     pub fn on_local_failure(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
         let me = cx.me();
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
@@ -39,9 +41,11 @@ impl Puts {
         returned
     }
 
-    /// Handles an operation that the local copy of a data type has rejected, such as the removal of a missing element.
+    /// Handles an operation that the local copy of a data type has rejected, such as the removal of a missing
+    /// element.
     ///
-    /// If another home may have what the operation needs, returns the requests, which must be started again after a get.
+    /// If another home may have what the operation needs, returns the requests, which must be started again
+    /// after a get.
     pub fn on_refused(&mut self, cx: &mut Cx, op: OpId, refusal: Refusal) -> Vec<(Caller, PutRequest)> {
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
         let is_final =
@@ -59,7 +63,8 @@ impl Puts {
         returned
     }
 
-    /// Handles a put that would take the siblings of its key over a limit. The store may still count expired values, so the put is tried once more after those are removed.
+    /// Handles a put that would take the siblings of its key over a limit. The store may still count expired
+    /// values, so the put is tried once more after those are removed.
     pub fn on_siblings_too_large(&mut self, cx: &mut Cx, op: OpId, bytes: u64) {
         let Some(put) = self.running.get_mut(&op) else { return };
         let key = put.request.key.clone();

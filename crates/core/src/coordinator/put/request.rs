@@ -21,16 +21,20 @@ pub(crate) struct PutRequest {
     pub key: Key,
     pub write: Arc<Write>,
     pub needs: Needs,
-    /// The cluster's N when `needs` was computed. `None` except on the node that received the client's request.
+    /// The cluster's N when `needs` was computed. `None` except on the node that received the client's
+    /// request.
     pub cluster_n: Option<u8>,
     pub expires_at: Instant,
-    /// Whether another node may have applied the put, such as one on an earlier release that did not answer an offer.
+    /// Whether another node may have applied the put, such as one on an earlier release that did not answer
+    /// an offer.
     pub may_be_applied: bool,
-    /// Whether this node has read the key from the other homes for this data type operation, or has started to.
+    /// Whether this node has read the key from the other homes for this data type operation, or has started
+    /// to.
     pub has_read: bool,
     /// Whether this node has already removed the key's expired values to make room for this put.
     pub has_expired_values: bool,
-    /// Whether this node coordinates the put only if no other node accepts it. It then waits for its store, however slow.
+    /// Whether this node coordinates the put only if no other node accepts it. It then waits for its store,
+    /// however slow.
     pub is_last_resort: bool,
 }
 
@@ -54,9 +58,11 @@ impl PutRequest {
         ClientError::Timeout { needed: self.needs.total, got: 0 }
     }
 
-    /// Returns `answer`, or a timeout if N has been raised since the quorum was computed, and the write has too few copies for the new N.
+    /// Returns `answer`, or a timeout if N has been raised since the quorum was computed, and the write has
+    /// too few copies for the new N.
     ///
-    /// The cluster waits for running puts before it raises N, but not for those of a node that later starts on a stale disk.
+    /// The cluster waits for running puts before it raises N, but not for those of a node that later starts
+    /// on a stale disk.
     pub fn acknowledgement(&self, cx: &Cx, answer: Answer) -> Result<Answer, ClientError> {
         let n = cx.props_of_get(&self.key).n;
         let raise = self.cluster_n.map_or(0, |old| n.saturating_sub(old));
@@ -71,7 +77,8 @@ impl PutRequest {
         if self.may_be_applied && !is_open { self.timeout() } else { error }
     }
 
-    /// Returns the error for a put that needs more nodes, or more homes, than this node [can reach](Cx::is_unreachable).
+    /// Returns the error for a put that needs more nodes, or more homes, than this node [can
+    /// reach](Cx::is_unreachable).
     pub(super) fn unreachable_quorum(&self, cx: &Cx) -> Option<ClientError> {
         if !cx.env.liveness.is_probing {
             return None;
@@ -93,7 +100,8 @@ impl PutRequest {
             })
     }
 
-    /// Returns the update that issues the dot, subject to the size limits of a key. `earlier_dot` is the dot of an earlier attempt, and `hint_home` the home for which this node stores a hint.
+    /// Returns the update that issues the dot, subject to the size limits of a key. `earlier_dot` is the dot
+    /// of an earlier attempt, and `hint_home` the home for which this node stores a hint.
     pub(super) fn update(
         &self,
         cx: &mut Cx,
@@ -139,9 +147,13 @@ impl PutRequest {
 
 /// Returns the length to which the causal history of a write is pruned.
 ///
-/// Data types are exempt. If a second delete forgot versions that the first one replaced, a stale replica could bring them back. A tombstone does not show what kind of value it replaced, so the bucket type decides, even for plain writes and deletes.
+/// Data types are exempt. If a second delete forgot versions that the first one replaced, a stale replica
+/// could bring them back. A tombstone does not show what kind of value it replaced, so the bucket type
+/// decides, even for plain writes and deletes.
 ///
-/// Operations keep their full history too. Otherwise a stale replica could bring back the elements of a deleted HyperLogLog or gset, which have no dots. The clock inside the value has the same entries, and is never pruned either.
+/// Operations keep their full history too. Otherwise a stale replica could bring back the elements of a
+/// deleted HyperLogLog or gset, which have no dots. The clock inside the value has the same entries, and is
+/// never pruned either.
 fn past_entries_max(cx: &Cx, key: &Key, value: &WriteContent) -> u32 {
     let of_type = cx.env.cluster.props_of_type(key.bucket_type());
     let is_of_data_type = of_type.is_some_and(|props| props.datatype.is_some());

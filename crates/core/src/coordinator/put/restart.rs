@@ -15,7 +15,8 @@ use crate::pending_storage::Waiter;
 use crate::version::{Dot, Siblings};
 
 impl Puts {
-    /// Restarts the put if the ring has changed, or if the next caller needs a different quorum. Returns `true` if it was restarted.
+    /// Restarts the put if the ring has changed, or if the next caller needs a different quorum. Returns
+    /// `true` if it was restarted.
     ///
     /// A quorum of former homes need not overlap with the quorum of a get.
     pub(super) fn restart_if_outdated(&mut self, cx: &mut Cx, op: OpId) -> bool {
@@ -24,7 +25,8 @@ impl Puts {
             && self.restart(cx, op, &[])
     }
 
-    /// Chooses the nodes again, if the write has its dot and callers are waiting. Returns `true` if the put was restarted.
+    /// Chooses the nodes again, if the write has its dot and callers are waiting. Returns `true` if the put
+    /// was restarted.
     pub(super) fn restart(&mut self, cx: &mut Cx, op: OpId, silent_nodes: &[NodeId]) -> bool {
         let Some(put) = self.running.get_mut(&op).filter(|put| !put.callers.is_empty()) else { return false };
         let Some(state) = put.new_state.clone() else { return false };

@@ -1,4 +1,5 @@
-//! Clients that send the same request again. A retry must not get a second dot, so it joins the running put or reuses its result.
+//! Clients that send the same request again. A retry must not get a second dot, so it joins the running put
+//! or reuses its result.
 
 use super::running::{Put, WaitingCaller};
 use super::{PutRequest, Puts, answer_caller};
@@ -116,7 +117,8 @@ impl Put {
         self.earlier_dot.is_some() || self.request.may_be_applied
     }
 
-    /// Returns the quorum with which the put must restart, if its callers need a different one than it is trying to meet. Weaker quorums go first, because stronger ones may never be met.
+    /// Returns the quorum with which the put must restart, if its callers need a different one than it is
+    /// trying to meet. Weaker quorums go first, because stronger ones may never be met.
     pub fn next_needs(&self) -> Option<Needs> {
         let current = self.request.needs;
         let asked = || self.callers.iter().map(|waiting| waiting.needs);

@@ -73,7 +73,8 @@ impl WaitingCaller {
 }
 
 impl Put {
-    /// Chooses the nodes that must store the write, treating `silent_nodes` as suspected. If this node is a fallback, also returns the home for which it must store a hint.
+    /// Chooses the nodes that must store the write, treating `silent_nodes` as suspected. If this node is a
+    /// fallback, also returns the home for which it must store a hint.
     pub fn new(
         cx: &Cx,
         request: PutRequest,
@@ -86,7 +87,9 @@ impl Put {
         let now = cx.time();
         let mut placement = cx.placement(&request.key, needs.n);
         let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
-        // After a cancelled raise of N, a put can need more copies than its key has homes. The next nodes in the list then complete a second set, and hand their copies off later. They are fallbacks, so this only works if the put does not need them as homes.
+        // After a cancelled raise of N, a put can need more copies than its key has homes. The next nodes in
+        // the list then complete a second set, and hand their copies off later. They are fallbacks, so this
+        // only works if the put does not need them as homes.
         if needs.total > cx.n() && needs.homes_min() <= cx.n() && placement.joint.is_none() {
             placement.joint = Some(placement.list.with_homes(needs.n));
             n_of_sets = [cx.n(), needs.n];
@@ -163,7 +166,8 @@ impl Put {
         self.tally.is_met_with(first, second)
     }
 
-    /// Returns whether some node could still provide a missing copy. It may only be slow, or wrongly suspected.
+    /// Returns whether some node could still provide a missing copy. It may only be slow, or wrongly
+    /// suspected.
     pub fn awaits_vote(&self, cx: &Cx) -> bool {
         let (quorum, ..) = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
         let takes_fallbacks = self.request.needs.sloppy && quorum == QuorumKind::W;

@@ -1,6 +1,8 @@
 //! The slots of a put, one for each home.
 //!
-//! A slot records which node must store the write for its home: the home itself, a fallback, or the coordinator. It gives at most one *vote* towards W, and it is *settled* once the put has nothing left to do for that home.
+//! A slot records which node must store the write for its home: the home itself, a fallback, or the
+//! coordinator. It gives at most one *vote* towards W, and it is *settled* once the put has nothing left to
+//! do for that home.
 
 mod hint_limits;
 mod planted_bugs;
@@ -18,13 +20,15 @@ pub(super) struct Slots {
     slots: Vec<Slot>,
     /// The fallbacks that have not been asked yet, in the order of the preference list.
     fallbacks: Vec<NodeId>,
-    /// Every node that was asked to store the write, with the home of its slot. A node's reply counts even after it has been replaced.
+    /// Every node that was asked to store the write, with the home of its slot. A node's reply counts even
+    /// after it has been replaced.
     nodes_asked: Vec<(NodeId, NodeId)>,
     /// The nodes that have rejected the write.
     refusals: Vec<NodeId>,
     /// The fallbacks that rejected the write with a hint, and might accept it without one.
     hint_refusals: Vec<NodeId>,
-    /// Like `hint_refusals`, but a fallback stays here after it is asked again. Another rejection from it may be a late reply to the write with the hint.
+    /// Like `hint_refusals`, but a fallback stays here after it is asked again. Another rejection from it may
+    /// be a late reply to the write with the hint.
     full_fallbacks: Vec<NodeId>,
     /// The fallbacks that have stored the write, whether or not they count towards W.
     holding_fallbacks: Vec<NodeId>,
@@ -50,7 +54,8 @@ struct Slot {
 impl Slots {
     /// Creates a slot for each home, old or new. If `sloppy` is set, fallbacks replace suspected homes.
     ///
-    /// If the coordinator `me` is not a home, also returns the home for which it must store a hint with its own copy.
+    /// If the coordinator `me` is not a home, also returns the home for which it must store a hint with its
+    /// own copy.
     pub fn choose(
         me: NodeId,
         placement: &Placement,
@@ -92,7 +97,8 @@ impl Slots {
         Some(self.fallbacks.remove(index))
     }
 
-    /// Returns the other nodes that must store the write, each with the home for which it must also store a hint.
+    /// Returns the other nodes that must store the write, each with the home for which it must also store a
+    /// hint.
     pub fn writes_to_send(&self, me: NodeId) -> Vec<(NodeId, Option<NodeId>)> {
         let others = self.slots.iter().filter(|slot| slot.node != me);
         others.map(|slot| (slot.node, (slot.node != slot.home).then_some(slot.home))).collect()
@@ -102,7 +108,8 @@ impl Slots {
         self.slots.iter().filter(|slot| slot.voter != Some(slot.home)).map(|slot| slot.home)
     }
 
-    /// Returns `Some` if `node` still has to store the write. The inner value is the home for which it must store a hint, if any.
+    /// Returns `Some` if `node` still has to store the write. The inner value is the home for which it must
+    /// store a hint, if any.
     pub fn pending_write(&self, node: NodeId) -> Option<Option<NodeId>> {
         let slot = self.slots.iter().find(|slot| slot.node == node && !slot.is_settled)?;
         Some((slot.node != slot.home && !slot.omits_hint).then_some(slot.home))
@@ -119,7 +126,8 @@ impl Slots {
         self.slots.iter_mut().find(|slot| slot.home == home_of_slot)
     }
 
-    /// Records that `node` has durably stored the write, with a hint if it is not a home. This settles its slot.
+    /// Records that `node` has durably stored the write, with a hint if it is not a home. This settles its
+    /// slot.
     pub fn record_stored(&mut self, node: NodeId) {
         if !self.is_home(node) && !self.holding_fallbacks.contains(&node) {
             self.holding_fallbacks.push(node);
@@ -130,7 +138,8 @@ impl Slots {
         }
     }
 
-    /// Counts the copy on `node` as the vote of its slot. Returns the node whose vote it replaces, if any, and the sets of homes in which it counts, or `None` if it does not count.
+    /// Counts the copy on `node` as the vote of its slot. Returns the node whose vote it replaces, if any,
+    /// and the sets of homes in which it counts, or `None` if it does not count.
     ///
     /// A fallback deletes its copy after handing it off, so a home and its fallback count as one copy.
     pub fn assign_vote(&mut self, node: NodeId) -> Option<(Option<NodeId>, HomeSet)> {
@@ -139,7 +148,9 @@ impl Slots {
         counts.then(|| (slot.voter.replace(node), slot.sets))
     }
 
-    /// Counts the coordinator's copy as the vote of a slot that has none, and for whose home `me` has durably stored a hint. Returns the sets of homes in which the vote counts, or `None` if there is no such slot, or `me` is a home or has already voted.
+    /// Counts the coordinator's copy as the vote of a slot that has none, and for whose home `me` has durably
+    /// stored a hint. Returns the sets of homes in which the vote counts, or `None` if there is no such slot,
+    /// or `me` is a home or has already voted.
     pub fn assign_coordinator_vote(&mut self, me: NodeId) -> Option<HomeSet> {
         if !self.has_spare_copy(me) {
             return None;
@@ -154,9 +165,12 @@ impl Slots {
         !self.slots.iter().any(|slot| slot.home == me || slot.voter == Some(me))
     }
 
-    /// Returns how many votes the homes of the other set, or their fallbacks, add to `set`. Each stands in for a home that has not stored the write, and for which no fallback is left.
+    /// Returns how many votes the homes of the other set, or their fallbacks, add to `set`. Each stands in
+    /// for a home that has not stored the write, and for which no fallback is left.
     ///
-    /// This is safe because they are durable copies on distinct nodes, and are not deleted before all homes have the write: a home of only one set either is still a home after the ring change, or hands its record off.
+    /// This is safe because they are durable copies on distinct nodes, and are not deleted before all homes
+    /// have the write: a home of only one set either is still a home after the ring change, or hands its
+    /// record off.
     pub fn votes_from_other_set(&self, set: HomeSet) -> u8 {
         let other_set = if set == HomeSet::First { HomeSet::Second } else { HomeSet::First };
         let mut missing = 0;
@@ -207,7 +221,8 @@ impl Slots {
         self.slots.iter().filter(|slot| !slot.is_settled && slot.node != me).map(|slot| slot.node).collect()
     }
 
-    /// Assigns the slot of `home` to the next fallback, and returns that fallback. If none is left, assigns the slot to `me` and returns `None`.
+    /// Assigns the slot of `home` to the next fallback, and returns that fallback. If none is left, assigns
+    /// the slot to `me` and returns `None`.
     pub fn next_fallback(
         &mut self,
         me: NodeId,

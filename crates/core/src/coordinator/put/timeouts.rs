@@ -1,4 +1,5 @@
-//! Replicas, or a local store, that do not reply: a put replaces them, resends its state, and finally times out.
+//! Replicas, or a local store, that do not reply: a put replaces them, resends its state, and finally times
+//! out.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -51,7 +52,8 @@ impl Backoff {
 }
 
 impl Puts {
-    /// Replaces the nodes that have not stored the write in time. Returns requests for another node only under a planted bug.
+    /// Replaces the nodes that have not stored the write in time. Returns requests for another node only
+    /// under a planted bug.
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
         put.expire_callers(cx);
@@ -115,7 +117,8 @@ impl Put {
         self.callers.iter().any(|waiting| cx.is_urgent(self.started_at, waiting.expires_at))
     }
 
-    /// Resends the state to the available nodes that could still count towards W. A message may have been lost, or a node may have come back.
+    /// Resends the state to the available nodes that could still count towards W. A message may have been
+    /// lost, or a node may have come back.
     fn resend_state(&mut self, cx: &mut Cx, op: OpId) {
         if self.callers.is_empty() || cx.time() < self.resend.due_at {
             return;
@@ -140,9 +143,11 @@ impl Put {
         }
     }
 
-    /// Returns the nodes to avoid, if the put must restart so that a fallback can stand in for a different home.
+    /// Returns the nodes to avoid, if the put must restart so that a fallback can stand in for a different
+    /// home.
     ///
-    /// Within one put it cannot, because its reply does not say which hint it stored. Unless enough nodes have replied, this happens only once, or slow nodes might never count.
+    /// Within one put it cannot, because its reply does not say which hint it stored. Unless enough nodes
+    /// have replied, this happens only once, or slow nodes might never count.
     fn must_move_fallback(&self, cx: &Cx) -> Option<Vec<NodeId>> {
         if cx.time() < self.resend.due_at {
             return None;
@@ -154,7 +159,8 @@ impl Put {
         })
     }
 
-    /// Waits for a store that has not applied the write yet. Asks the driver to cancel the update if no caller is left, or if the store hangs and another node could coordinate the put.
+    /// Waits for a store that has not applied the write yet. Asks the driver to cancel the update if no
+    /// caller is left, or if the store hangs and another node could coordinate the put.
     fn wait_for_store(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
         self.rearm(cx, op, cx.time() + cx.env.config.forward_timeout);
         let is_abandoned =

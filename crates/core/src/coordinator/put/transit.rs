@@ -18,7 +18,8 @@ impl Puts {
 }
 
 impl Put {
-    /// Returns whether `node` should not be replaced yet, although it has not replied. A waiting client justifies a hint that may prove unnecessary, but not a second transfer of a large state.
+    /// Returns whether `node` should not be replaced yet, although it has not replied. A waiting client
+    /// justifies a hint that may prove unnecessary, but not a second transfer of a large state.
     pub(super) fn is_only_slow(&self, cx: &Cx, node: NodeId) -> bool {
         let patience = cx.patience_with(node);
         match self.in_transit_at.get(&node) {

@@ -1,4 +1,5 @@
-//! Property tests that run each history twice: on small values, and on values whose elements are padded to make them large.
+//! Property tests that run each history twice: on small values, and on values whose elements are padded to
+//! make them large.
 
 use alloc::vec;
 use alloc::vec::Vec;

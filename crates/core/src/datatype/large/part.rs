@@ -81,7 +81,8 @@ impl Part {
         let (value_bytes, size_bytes, content_bytes) = match (&self.content, self.place.path.last()) {
             (Content::Field(entry), Some(field)) => {
                 let size_bytes = of_field(field, entry);
-                let names: usize = self.place.path.iter().map(|outer| size_of::<Field>() + outer.name.len()).sum();
+                let names: usize =
+                    self.place.path.iter().map(|outer| size_of::<Field>() + outer.name.len()).sum();
                 let value_bytes = field.name.len() as u64 + entry.value.value_bytes();
                 (value_bytes, size_bytes, FIELD_MEMORY_FACTOR * size_bytes + names as u64)
             }
@@ -101,7 +102,10 @@ impl Part {
             Content::Field(entry) => {
                 match &entry.value {
                     FieldValue::Counter(counter) => {
-                        counter.0.iter().for_each(|(&actor, count)| visit(Dot { actor, counter: count.counter }));
+                        counter
+                            .0
+                            .iter()
+                            .for_each(|(&actor, count)| visit(Dot { actor, counter: count.counter }));
                     }
                     FieldValue::Register(register) => register.0.keys().copied().for_each(&mut visit),
                     FieldValue::Flag(flag) => flag.0.dots().iter().copied().for_each(&mut visit),
@@ -173,9 +177,9 @@ impl Splitter {
             let path: Arc<[Field]> = outer.iter().cloned().chain([own]).collect();
             let value = match &entry.value {
                 FieldValue::Map(_) | FieldValue::Set(_) => field.kind.empty(),
-                FieldValue::Register(Register(values)) => {
-                    FieldValue::Register(Register(values.iter().map(|(dot, value)| (*dot, copy(value))).collect()))
-                }
+                FieldValue::Register(Register(values)) => FieldValue::Register(Register(
+                    values.iter().map(|(dot, value)| (*dot, copy(value))).collect(),
+                )),
                 FieldValue::Counter(_) | FieldValue::Flag(_) => entry.value.clone(),
             };
             let content = Content::Field(Box::new(Entry { presence: entry.presence.clone(), value }));

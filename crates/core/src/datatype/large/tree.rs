@@ -1,6 +1,10 @@
-//! A persistent search tree of parts: an edit copies the nodes on the path to its part, and shares all others.
+//! A persistent search tree of parts: an edit copies the nodes on the path to its part, and shares all
+//! others.
 //!
-//! The hash of a place determines whether a node starts there (Auvolat and Taïani, "Merkle Search Trees", 2019). Equal parts therefore give equal trees regardless of history, and a comparison can skip nodes with equal digests. Persistent map libraries skip only the nodes that two maps share in memory, and a value from a peer shares none with the one from disk.
+//! The hash of a place determines whether a node starts there (Auvolat and Taïani, "Merkle Search Trees",
+//! 2019). Equal parts therefore give equal trees regardless of history, and a comparison can skip nodes with
+//! equal digests. Persistent map libraries skip only the nodes that two maps share in memory, and a value
+//! from a peer shares none with the one from disk.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

@@ -20,7 +20,8 @@ impl Gossip {
         if cx.env.boot.cluster.is_some() {
             self.update_own_entry(cx);
         }
-        // Others must not rely on the remains of a damaged store, even if no peer has heard of it under its former ID.
+        // Others must not rely on the remains of a damaged store, even if no peer has heard of it under its
+        // former ID.
         let has_remains = cx.startup.has_remains(cx.env);
         cx.env.needs_recovery |= has_remains;
         if has_remains || cx.startup.is_store_damaged() {
@@ -28,7 +29,8 @@ impl Gossip {
         }
     }
 
-    /// Continues with the stale disk, if that is the verdict. The node's "not found" does not count until it has recovered the rest.
+    /// Continues with the stale disk, if that is the verdict. The node's "not found" does not count until it
+    /// has recovered the rest.
     pub(super) fn keep_data_if_cleared(&mut self, cx: &mut Cx) {
         let verdict = cx.startup.verdict_on_stale_disk(cx.env, cx.time());
         if !matches!(verdict, Verdict::Keep | Verdict::KeepDespiteRisk) {
@@ -70,7 +72,8 @@ impl Gossip {
         }
     }
 
-    /// Handles a damaged store. It is used like any other, unless it `may_hold_reaped` values. Without a saved cluster state, the node first has to learn whether it has peers.
+    /// Handles a damaged store. It is used like any other, unless it `may_hold_reaped` values. Without a
+    /// saved cluster state, the node first has to learn whether it has peers.
     pub fn on_store_damaged(&mut self, cx: &mut Cx, may_hold_reaped: bool) {
         cx.startup.on_store_damaged();
         let has_peers = cx.env.boot.cluster.is_some() && cx.env.cluster.active().any(|node| node != cx.me());
@@ -101,7 +104,8 @@ impl Gossip {
         cx.event(Event::OldCopy { seen, number: cx.env.boot.number });
     }
 
-    /// Learns who the members are, without adopting their state: if this node saved their fence, its disk would pass as the latest after a restart.
+    /// Learns who the members are, without adopting their state: if this node saved their fence, its disk
+    /// would pass as the latest after a restart.
     pub(super) fn note_state_while_stale(cx: &mut Cx, from: NodeId, theirs: &Cluster) {
         let known = Arc::clone(cx.startup.latest_cluster(cx.env));
         cx.startup.note_state(cx.env, from, theirs);
@@ -115,7 +119,8 @@ impl Gossip {
         }
     }
 
-    /// Returns [`Startup::is_compared_with`](crate::startup::Startup::is_compared_with), and starts the comparison if it is missing.
+    /// Returns [`Startup::is_compared_with`](crate::startup::Startup::is_compared_with), and starts the
+    /// comparison if it is missing.
     pub fn has_compared_with(&mut self, cx: &mut Cx, peer: NodeId) -> bool {
         let has_compared = cx.startup.is_compared_with(cx.env, peer);
         if !has_compared && cx.startup.is_serving() && self.peers_to_greet.insert(peer) {

@@ -1,4 +1,5 @@
-//! Property test: no two nodes of a cluster settle on different IDs, whatever the order of gossip, crashes and joins.
+//! Property test: no two nodes of a cluster settle on different IDs, whatever the order of gossip, crashes
+//! and joins.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -53,7 +54,8 @@ fn node_id(index: u8) -> NodeId {
     NodeId(u64::from(index) + 1)
 }
 
-/// Creates all nodes with the same initial state. `proposing` is a bit mask of the founding members whose release proposes IDs.
+/// Creates all nodes with the same initial state. `proposing` is a bit mask of the founding members whose
+/// release proposes IDs.
 fn create_cluster(proposing: u8) -> (Vec<Node>, u8) {
     let founders: Vec<NodeId> = (1..=FOUNDERS).map(NodeId).collect();
     let mut first = Cluster::founded(&founders, Ring::new(&founders, 8, N).unwrap(), N, &BTreeMap::new());
@@ -98,7 +100,9 @@ fn report_ring(node: &mut Node, at: u8, proposing: u8) {
         node.known.propose_id(me, StoreId(u64::from(at) + 100));
     }
     let ring = &node.known.ring;
-    let to_fetch = (0..ring.partitions()).map(Partition).filter(|partition| ring.transfer(*partition, N).0.contains(&me));
+    let to_fetch = (0..ring.partitions())
+        .map(Partition)
+        .filter(|partition| ring.transfer(*partition, N).0.contains(&me));
     let progress = Progress { seen, received: to_fetch.collect() };
     node.known.members.update(me, |member| member.progress = progress);
     let again = node.known.clone();

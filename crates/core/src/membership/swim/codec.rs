@@ -6,7 +6,9 @@
 //! identity := node:u64 boot:u64 renewal:u32
 //! ```
 //!
-//! Numbers are big-endian. Kinds 0 to 5 have a `probe`, and kinds 2 to 5 also have an `about`. All kinds have `news` (membership updates), except announcements and down notices. All parts have fixed sizes, so the decoder only has to check lengths. A packet of a different version is rejected, and treated as lost.
+//! Numbers are big-endian. Kinds 0 to 5 have a `probe`, and kinds 2 to 5 also have an `about`. All kinds have
+//! `news` (membership updates), except announcements and down notices. All parts have fixed sizes, so the
+//! decoder only has to check lengths. A packet of a different version is rejected, and treated as lost.
 
 use alloc::vec::Vec;
 use core::fmt;

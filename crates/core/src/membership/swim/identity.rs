@@ -1,8 +1,10 @@
 use crate::id::NodeId;
 
-/// Identifies one boot of a node. Of two identities of the same node, the greater is newer, and all nodes keep that one.
+/// Identifies one boot of a node. Of two identities of the same node, the greater is newer, and all nodes
+/// keep that one.
 ///
-/// In SWIM, an identity that was declared down stays down, so that a late update cannot revive it. So a node that restarts, or was wrongly declared down, comes back under a greater identity.
+/// In SWIM, an identity that was declared down stays down, so that a late update cannot revive it. So a node
+/// that restarts, or was wrongly declared down, comes back under a greater identity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Identity {
     pub node: NodeId,
@@ -13,8 +15,8 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// Returns the identity of a member that is only known from the ring. It is less than any identity that the member
-    /// may be using. It is equal only to that of a node that was started with boot 0.
+    /// Returns the identity of a member that is only known from the ring. It is less than any identity that
+    /// the member may be using. It is equal only to that of a node that was started with boot 0.
     pub fn placeholder(node: NodeId) -> Self {
         Self { node, boot: 0, renewal: 0 }
     }

@@ -1,4 +1,5 @@
-//! Tests of clusters of failure detectors on a seeded, simulated network. Times are measured in probe intervals. All nodes start at the same time, so their intervals coincide.
+//! Tests of clusters of failure detectors on a seeded, simulated network. Times are measured in probe
+//! intervals. All nodes start at the same time, so their intervals coincide.
 
 mod world;
 
@@ -35,9 +36,9 @@ fn periods_to_first_suspicion(nodes: u64, seed: u64) -> u64 {
     unreachable!("the loop has no upper bound");
 }
 
-/// In each period, each of n - 1 nodes probes one other node at random. The expected number of periods until any of
-/// them probes the crashed node is therefore 1 / (1 - (1 - 1/(n-1))^(n-1)). The nodes are actually probed in turn,
-/// which makes it a little less.
+/// In each period, each of n - 1 nodes probes one other node at random. The expected number of periods until
+/// any of them probes the crashed node is therefore 1 / (1 - (1 - 1/(n-1))^(n-1)). The nodes are actually
+/// probed in turn, which makes it a little less.
 #[test]
 #[ignore = "second tier: slow"]
 fn the_first_suspicion_takes_as_long_as_theory_says() {
@@ -52,7 +53,9 @@ fn the_first_suspicion_takes_as_long_as_theory_says() {
     }
 }
 
-/// With round-robin probing, each node probes every other node at least once in 2n - 1 periods, whatever the order. The probe itself takes one period, and then the suspicion has to time out. Updates from other nodes can only make this faster.
+/// With round-robin probing, each node probes every other node at least once in 2n - 1 periods, whatever the
+/// order. The probe itself takes one period, and then the suspicion has to time out. Updates from other nodes
+/// can only make this faster.
 #[test]
 fn all_nodes_find_a_crashed_node_down_within_the_bound() {
     for (nodes, seed) in [(2, 1), (3, 2), (8, 3), (8, 4), (16, 5), (32, 6), (32, 7)] {
@@ -69,8 +72,8 @@ fn all_nodes_find_a_crashed_node_down_within_the_bound() {
     }
 }
 
-/// With the default number of retransmissions, the news that a node is down reaches all nodes within a few periods
-/// after the first suspicion timed out. Each node by itself would need much longer to find out.
+/// With the default number of retransmissions, the news that a node is down reaches all nodes within a few
+/// periods after the first suspicion timed out. Each node by itself would need much longer to find out.
 #[test]
 #[ignore = "second tier: slow"]
 fn news_that_a_node_is_down_spreads_in_a_few_periods() {
@@ -119,7 +122,9 @@ fn a_node_that_restarts_after_it_was_declared_down_is_alive_everywhere_quickly()
     world.crash(victim);
     world.run_until("all consider it down", INTERVAL * 100, |world| world.is_down_for_all(victim));
     let back = world.start(victim, 2);
-    world.run_until("the nodes that it contacts consider it up", INTERVAL / 20, |world| world.alive_count() >= 3);
+    world.run_until("the nodes that it contacts consider it up", INTERVAL / 20, |world| {
+        world.alive_count() >= 3
+    });
     let alive =
         world.run_until("it is alive everywhere", INTERVAL * 8, |world| !world.is_down_for_any(victim));
     assert!(alive > back);
@@ -196,7 +201,9 @@ fn a_removed_member_is_forgotten_and_does_not_return_through_late_news() {
     }
     world.run_intervals(30);
     world.crash(removed);
-    world.run_until("the nodes that still list it consider it down", INTERVAL * 50, |world| world.down_count() == 3);
+    world.run_until("the nodes that still list it consider it down", INTERVAL * 50, |world| {
+        world.down_count() == 3
+    });
     world.run_intervals(30);
     let by: Vec<NodeId> = world.log.iter().map(|&(_, by, _)| by).collect();
     assert!(by.iter().all(|&by| by > removed), "{by:?}");
@@ -347,9 +354,9 @@ fn is_answer(payload: &[u8]) -> bool {
     matches!(message, Message::Ack(_) | Message::IndirectAck { .. })
 }
 
-/// Sends random packets from members and unknown nodes, with timers in between. The failure detector must not panic,
-/// and must know only members. Unknown nodes must get nothing but answers, and no packet may be too long. `Down` and
-/// `Alive` must alternate for each node.
+/// Sends random packets from members and unknown nodes, with timers in between. The failure detector must not
+/// panic, and must know only members. Unknown nodes must get nothing but answers, and no packet may be too
+/// long. `Down` and `Alive` must alternate for each node.
 #[test]
 fn random_packets_break_no_invariant() {
     fn is_lawful(packets: Vec<AnyPacket>) -> bool {

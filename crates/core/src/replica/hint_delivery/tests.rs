@@ -56,7 +56,8 @@ fn reply(node: &mut TestNode, hints: &mut HintDelivery, op: OpId, result: Result
     is_awaited
 }
 
-/// Reports the result of deleting a hint: the state that the record has `left`, or `None` if there was no such hint.
+/// Reports the result of deleting a hint: the state that the record has `left`, or `None` if there was no
+/// such hint.
 fn finish_update(
     node: &mut TestNode,
     hints: &mut HintDelivery,
@@ -67,7 +68,8 @@ fn finish_update(
     node.run(|cx| hints.on_delete_result(cx, HOME, key.clone(), sent.digest(), change.as_ref()));
 }
 
-/// Delivers a page with one key. n2 acknowledges it, and the disk reports that the record has the state `left`.
+/// Delivers a page with one key. n2 acknowledges it, and the disk reports that the record has the state
+/// `left`.
 fn deliver_one(
     node: &mut TestNode,
     hints: &mut HintDelivery,
@@ -193,7 +195,8 @@ fn a_home_keeps_its_record_after_delivering_the_last_hint() {
     assert_eq!(node.take_updates(), [(hinted[0].0.clone(), deletion)]);
 }
 
-/// The record may contain writes that n1 has acknowledged without a hint. Handoff deletes it once all homes have them.
+/// The record may contain writes that n1 has acknowledged without a hint. Handoff deletes it once all homes
+/// have them.
 #[test]
 fn a_record_that_may_lack_hints_is_kept_for_handoff() {
     let mut node = TestNode::new();
@@ -257,7 +260,8 @@ fn a_pass_that_times_out_is_repeated() {
     }
 }
 
-/// With a fixed timeout, a large value would be resent over a slow link again and again, and its hint would stay forever.
+/// With a fixed timeout, a large value would be resent over a slow link again and again, and its hint would
+/// stay forever.
 #[test]
 fn a_home_has_more_time_for_a_page_with_large_values() {
     for is_suspected in [false, true] {
@@ -359,8 +363,8 @@ fn a_scan_that_failed_is_repeated_later() {
     assert_eq!(begin_pass(&mut node, &mut hints), (None, 64));
 }
 
-/// If the record has changed, or if the store failed, the hint remains. If the hint is gone, another pass finds out
-/// that none is left.
+/// If the record has changed, or if the store failed, the hint remains. If the hint is gone, another pass
+/// finds out that none is left.
 #[test]
 fn a_hint_that_could_not_be_deleted_is_delivered_again() {
     for outcome in ["moved on", "failed", "gone"] {
@@ -406,8 +410,8 @@ fn a_ring_change_starts_a_pass_for_every_home_with_hints() {
     assert_eq!(begin_pass(&mut node, &mut hints), (None, 64));
 }
 
-/// If n2 is no longer a home of the key, the hint moves to the current homes. These include n4, even if it is dead: another
-/// node will replace it. n1 stores no hint for itself.
+/// If n2 is no longer a home of the key, the hint moves to the current homes. These include n4, even if it is
+/// dead: another node will replace it. n1 stores no hint for itself.
 #[test]
 fn a_hint_for_a_former_home_moves_to_the_current_homes() {
     for (homes, gone, to) in
@@ -446,7 +450,8 @@ fn a_hint_for_a_former_home_moves_to_the_current_homes() {
     }
 }
 
-/// n2 dies while other partitions are moving. If n1 redirected the hint to n3 and n4 immediately, it would soon delete its record, which may be one of W copies.
+/// n2 dies while other partitions are moving. If n1 redirected the hint to n3 and n4 immediately, it would
+/// soon delete its record, which may be one of W copies.
 #[test]
 fn a_hint_for_a_dead_home_waits_for_the_ring_change_that_replaces_it() {
     let mut node = TestNode::new();

@@ -106,7 +106,11 @@ fn after_a_start_all_partitions_of_other_nodes_are_checked_one_after_the_other()
     for (index, partition) in others.iter().copied().enumerate() {
         begin_pass(&mut node, &mut handoff, partition);
         assert!(!handoff.is_idle());
-        assert_eq!(handoff.open(), others.len() - index, "the partition that is being scanned counts as open");
+        assert_eq!(
+            handoff.open(),
+            others.len() - index,
+            "the partition that is being scanned counts as open"
+        );
         receive_page(&mut node, &mut handoff, partition, &[], None);
         let last = index + 1 == others.len();
         assert_eq!(handoff.is_idle(), last);
@@ -117,7 +121,8 @@ fn after_a_start_all_partitions_of_other_nodes_are_checked_one_after_the_other()
     assert_eq!((node.take_storage_ops(), node.next_timer()), (vec![], None));
 }
 
-/// If a slow disk returned the page without the record, and the partition counted as checked, n1 would keep the record forever.
+/// If a slow disk returned the page without the record, and the partition counted as checked, n1 would keep
+/// the record forever.
 #[test]
 fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
     let mut node = TestNode::new();
@@ -434,14 +439,16 @@ fn no_record_is_deleted_if_the_ring_changed_before_the_replies() {
     assert_eq!(handoff.open(), 1);
 }
 
-/// While the ring changes, both the old and the new homes store a key. n1 is a new home, so it must keep its records.
+/// While the ring changes, both the old and the new homes store a key. n1 is a new home, so it must keep its
+/// records.
 #[test]
 fn a_new_home_keeps_its_records_during_a_ring_change() {
     let mut node = TestNode::new();
     let (partition, records) = foreign_records(&node, 1);
     node.change_cluster(|cluster| {
         let owners = cluster.ring.owners().iter().enumerate();
-        let owners = owners.map(|(index, node)| if index == partition.index() { ME } else { *node }).collect();
+        let owners =
+            owners.map(|(index, node)| if index == partition.index() { ME } else { *node }).collect();
         cluster.ring = cluster.ring.moving_to(owners);
         assert_eq!(cluster.ring.phase(), Some(Phase::Copying));
     });

@@ -9,17 +9,21 @@ use crate::membership::Cluster;
 use crate::ring::Token;
 use crate::time::Instant;
 
-/// The number of rounds that a node remembers per member. A round takes a round trip, so the floor only affects writes that are delayed by about this many round trips.
+/// The number of rounds that a node remembers per member. A round takes a round trip, so the floor only
+/// affects writes that are delayed by about this many round trips.
 const ROUNDS_PER_MEMBER: usize = 32;
 
 /// The lowest fence with which this node accepts a write of each key.
 ///
-/// A write with a lower fence than a reaping round may be older than that round's tombstones, but is no danger to any other key. So recent rounds block only their own keys, and clients' writes are not affected when the fence is raised.
+/// A write with a lower fence than a reaping round may be older than that round's tombstones, but is no
+/// danger to any other key. So recent rounds block only their own keys, and clients' writes are not affected
+/// when the fence is raised.
 #[derive(Debug)]
 pub(crate) struct WriteBarrier {
     /// The recent rounds, oldest first.
     rounds: VecDeque<Round>,
-    /// A fence at least as high as that of every earlier round. `None` if the node has not been in a round since it started, so that only the cluster's fence is certain to be high enough.
+    /// A fence at least as high as that of every earlier round. `None` if the node has not been in a round
+    /// since it started, so that only the cluster's fence is certain to be high enough.
     floor: Option<u64>,
     /// The time since which `rounds` is complete.
     complete_since: Instant,

@@ -1,4 +1,5 @@
-//! Every member's part in reaping: it answers the reapers' questions, and deletes the tombstones on which all have agreed.
+//! Every member's part in reaping: it answers the reapers' questions, and deletes the tombstones on which all
+//! have agreed.
 
 use alloc::vec::Vec;
 
@@ -14,7 +15,8 @@ use crate::pending_storage::Waiter;
 use crate::storage::RecordSummary;
 use crate::version::Digest;
 
-/// A node ignores requests to delete tombstones while this many are queued. It stops answering questions much earlier, so only a faulty peer sends this many.
+/// A node ignores requests to delete tombstones while this many are queued. It stops answering questions much
+/// earlier, so only a faulty peer sends this many.
 const QUEUED_DROPS_MAX: usize = 65_536;
 
 #[derive(Debug)]
@@ -41,7 +43,8 @@ impl Reaper {
         }
     }
 
-    /// Records the results of rounds in the cluster state, and takes the steps that were waiting for that state to be saved. Call this after each input.
+    /// Records the results of rounds in the cluster state, and takes the steps that were waiting for that
+    /// state to be saved. Call this after each input.
     pub fn follow_up(&mut self, cx: &mut Cx, gossip: &mut Gossip) {
         if let Some(fence) = self.stamping_fence.take() {
             gossip.change(cx, |cluster| cluster.record_stamping(fence));
@@ -95,8 +98,8 @@ impl Reaper {
         }
     }
 
-    /// Returns the keys that this node agrees to reap. If it is a home of the key, it must store exactly the given
-    /// tombstone. Otherwise, it must store nothing.
+    /// Returns the keys that this node agrees to reap. If it is a home of the key, it must store exactly the
+    /// given tombstone. Otherwise, it must store nothing.
     pub fn agreed(cx: &Cx, asked: &[(Key, Digest)], names: &[RecordSummary]) -> Vec<Key> {
         let agrees = |key: &Key, digest: Digest, name: &RecordSummary| {
             let expected = if cx.is_home(key) { Some(digest) } else { None };
@@ -132,7 +135,8 @@ impl Reaper {
         }
     }
 
-    /// Passes as many updates to the store as it can take without delaying clients. One always runs, so that a busy node reaps too.
+    /// Passes as many updates to the store as it can take without delaying clients. One always runs, so that
+    /// a busy node reaps too.
     pub(super) fn start_updates(&mut self, cx: &mut Cx) {
         while !self.updates.is_empty()
             && cx.storage_has_room()

@@ -1,6 +1,9 @@
-//! Retains tombstones for longer than backups are kept, so that a restored disk is merely behind, and cannot bring deleted values back.
+//! Retains tombstones for longer than backups are kept, so that a restored disk is merely behind, and cannot
+//! bring deleted values back.
 //!
-//! When all members have agreed, the first home gives the tombstone a [retention timestamp](Stamp) instead of deleting it. That hides it from the reaper's scans until the [sweeper](crate::replica::Sweeper) releases it. When all have agreed again, the first home finds the timestamp, and the tombstone is deleted.
+//! When all members have agreed, the first home gives the tombstone a [retention timestamp](Stamp) instead of
+//! deleting it. That hides it from the reaper's scans until the [sweeper](crate::replica::Sweeper) releases
+//! it. When all have agreed again, the first home finds the timestamp, and the tombstone is deleted.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -14,7 +17,9 @@ use crate::pending_storage::Waiter;
 use crate::ring::RingVersion;
 use crate::version::{Siblings, Version};
 
-/// The number of rounds before a retention timestamp is set. No disk with a higher fence than those of the second round has an older version of the key. In the third, all members save such a fence, so every copy of a disk that is made during the retention has one.
+/// The number of rounds before a retention timestamp is set. No disk with a higher fence than those of the
+/// second round has an older version of the key. In the third, all members save such a fence, so every copy
+/// of a disk that is made during the retention has one.
 pub(super) const AGREEMENTS: u8 = 3;
 
 /// Returns the retention period, or `None` if tombstones are not retained.
@@ -28,7 +33,8 @@ impl Reaper {
         self.updates.push_back((key, Update::Stamp { stamp, valid_from }, waiter));
     }
 
-    /// Reaps the tombstone if it has a valid timestamp whose retention is over. `ring` is that of its last round.
+    /// Reaps the tombstone if it has a valid timestamp whose retention is over. `ring` is that of its last
+    /// round.
     pub fn on_stamped(&mut self, cx: &Cx, key: &Key, ring: RingVersion, change: &Change) {
         let Some(Stamp { fence, due: None, .. }) = change.stamp else { return };
         if fence >= cx.env.cluster.stamps_valid_from() && ring == cx.env.cluster.ring.version() {
@@ -36,7 +42,9 @@ impl Reaper {
         }
     }
 
-    /// Hides the tombstones that other nodes reap from this node's scans, shortly before those nodes timestamp them. They reappear after each retention period, because this node may have become their first home.
+    /// Hides the tombstones that other nodes reap from this node's scans, shortly before those nodes
+    /// timestamp them. They reappear after each retention period, because this node may have become their
+    /// first home.
     pub(super) fn leave_to_first_homes(
         &mut self,
         cx: &Cx,

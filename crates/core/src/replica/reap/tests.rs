@@ -457,7 +457,8 @@ fn a_disputed_tombstone_starts_from_the_beginning() {
     assert_eq!((question.keys, question.fence), (digests(&tombstones[1..]), 0));
 }
 
-/// A home agrees if it stores exactly the tombstone, without hints. Any other node agrees if it stores nothing.
+/// A home agrees if it stores exactly the tombstone, without hints. Any other node agrees if it stores
+/// nothing.
 #[test]
 fn a_node_agrees_only_if_it_has_no_older_version() {
     let mut node = TestNode::new();

@@ -12,7 +12,8 @@ use crate::version::{
     with_newest_retries,
 };
 
-/// The settings with which a store coordinates a write. [`Update::Coordinate`](super::Update::Coordinate) describes them.
+/// The settings with which a store coordinates a write. [`Update::Coordinate`](super::Update::Coordinate)
+/// describes them.
 #[derive(Clone, Copy)]
 pub(super) struct Coordination<'a> {
     pub mint: Actor,
@@ -24,7 +25,11 @@ pub(super) struct Coordination<'a> {
 
 impl Record {
     /// Issues a dot for `write`, and adds the new version to the record. Returns the dot.
-    pub(super) fn coordinate(&mut self, write: &Write, settings: Coordination<'_>) -> Result<Dot, UpdateError> {
+    pub(super) fn coordinate(
+        &mut self,
+        write: &Write,
+        settings: Coordination<'_>,
+    ) -> Result<Dot, UpdateError> {
         let version = match &write.value {
             WriteContent::Value(value) => self.version_of_value(write, value, settings)?,
             WriteContent::Changed(mutation) => {
@@ -37,9 +42,11 @@ impl Record {
         assert!(dot.counter > self.siblings.counter(dot.actor), "a write gets a dot that its record knows");
         self.last_dot = Some(dot);
         self.stamp = None;
-        let state = self.siblings.with(version, settings.policy).without_values_behind_tombstone(settings.policy);
+        let state =
+            self.siblings.with(version, settings.policy).without_values_behind_tombstone(settings.policy);
         let before = core::mem::replace(&mut self.siblings, state);
-        // A version that wins by timestamp absorbs the causal histories of the losers, so it is pruned again. An older winner is not, because other homes may still have the versions that it replaced.
+        // A version that wins by timestamp absorbs the causal histories of the losers, so it is pruned again.
+        // An older winner is not, because other homes may still have the versions that it replaced.
         if let [winner] = self.siblings.versions()
             && winner.dot == dot
             && settings.policy != Policy::KeepSiblings
@@ -61,14 +68,16 @@ impl Record {
         settings: Coordination<'_>,
     ) -> Result<Version, UpdateError> {
         let past = self.past_of(write, settings);
-        // Expired values must not pile up in a lane behind a live value, because no write could replace them there.
+        // Expired values must not pile up in a lane behind a live value, because no write could replace them
+        // there.
         let time_left = |expiry: Expiry| expiry.0.0.saturating_sub(write.written_at.0);
         let blocks = |version: &Version| {
             let lives_far_longer = time_left(version.expiry) / 2 > time_left(write.expiry);
             (version.has_expired() || lives_far_longer) && !past.contains(version.dot)
         };
-        let is_free =
-            |lane: Actor| !self.siblings.versions().iter().any(|version| version.dot.actor == lane && blocks(version));
+        let is_free = |lane: Actor| {
+            !self.siblings.versions().iter().any(|version| version.dot.actor == lane && blocks(version))
+        };
         Ok(Version {
             dot: self.next_dot(0..CHANGE_LANE, is_free, &write.context.0, settings)?,
             past,
@@ -91,7 +100,8 @@ impl Record {
         let dot = self.next_dot(CHANGE_LANE..CHANGE_LANE + 1, is_free, context, settings)?;
         let dot = mutation.op.timed(dot, write.written_at);
 
-        // The causal history omits the client's context, which may cover versions that have not arrived here yet.
+        // The causal history omits the client's context, which may cover versions that have not arrived here
+        // yet.
         let attempt = u32::try_from(write.context.0.attempt_of(write.request)).unwrap_or(u32::MAX);
         let Context(past) = Context(held.past()).with_attempt(write.request, attempt);
         let past = past.with_newest_attempt(write.request, &self.siblings);
@@ -112,9 +122,13 @@ impl Record {
 
     /// Returns the causal history of the version that `write` creates.
     ///
-    /// It contains the client's context. In a bucket that shows one value, it also contains all stored versions, unless the write may be outdated. A client cannot reconcile versions that it never sees, so they would accumulate.
+    /// It contains the client's context. In a bucket that shows one value, it also contains all stored
+    /// versions, unless the write may be outdated. A client cannot reconcile versions that it never sees, so
+    /// they would accumulate.
     ///
-    /// The history is pruned, with two exceptions. In a record with a data type, a stale version from a pruned actor would not be a harmless false sibling, but would bring deleted elements back. And a delete is not pruned, because a fallback cannot know which versions it replaces.
+    /// The history is pruned, with two exceptions. In a record with a data type, a stale version from a
+    /// pruned actor would not be a harmless false sibling, but would bring deleted elements back. And a
+    /// delete is not pruned, because a fallback cannot know which versions it replaces.
     fn past_of(&self, write: &Write, settings: Coordination<'_>) -> VersionVector {
         let mut seen = write.context.0.clone();
         if settings.policy == Policy::OneValue && !self.may_be_outdated(write) {
@@ -135,18 +149,23 @@ impl Record {
         pruned(&seen, &actors(&self.siblings), settings.past_entries_max)
     }
 
-    /// Returns the tombstones that a write replaces even if its `context` does not cover them, because no client would see them as a conflict: [retained](super::Stamp) ones, and those of expired values.
+    /// Returns the tombstones that a write replaces even if its `context` does not cover them, because no
+    /// client would see them as a conflict: [retained](super::Stamp) ones, and those of expired values.
     ///
-    /// Replacing one must not also replace an earlier sibling from the same actor, or the content of a data type whose expiry another home may have extended.
+    /// Replacing one must not also replace an earlier sibling from the same actor, or the content of a data
+    /// type whose expiry another home may have extended.
     fn spent_tombstones(&self, context: &VersionVector) -> impl Iterator<Item = &Version> {
         let versions = self.siblings.versions();
         let is_stamped = self.is_stamped();
         let is_unseen = move |version: &&Version| !context.contains(version.dot);
-        let clocks: Vec<&VersionVector> = versions
-            .iter()
-            .filter(is_unseen)
-            .filter_map(|version| if let Value::DataType(value) = &version.value { Some(value.clock()) } else { None })
-            .collect();
+        let clocks: Vec<&VersionVector> =
+            versions
+                .iter()
+                .filter(is_unseen)
+                .filter_map(|version| {
+                    if let Value::DataType(value) = &version.value { Some(value.clock()) } else { None }
+                })
+                .collect();
         let must_stay = |version: &&Version| {
             let knows_content = |clock: &&VersionVector| {
                 let mut dots = version.past.entries().iter().chain([&version.dot]);
@@ -165,14 +184,17 @@ impl Record {
         versions.iter().filter(move |version| is_stamped || is_spent(version))
     }
 
-    /// Returns whether `write` was forwarded, and a stored version is at least as recent. The client of that version may already have read `write`, as applied by another coordinator. A write that comes directly from its client is always new.
+    /// Returns whether `write` was forwarded, and a stored version is at least as recent. The client of that
+    /// version may already have read `write`, as applied by another coordinator. A write that comes directly
+    /// from its client is always new.
     fn may_be_outdated(&self, write: &Write) -> bool {
         write.was_forwarded() && self.siblings.latest_time() >= Some(write.written_at)
     }
 
     /// Returns the timestamp of the version that `write` creates.
     ///
-    /// In a bucket that shows one value, a write must be later than all versions that it replaces. Otherwise a version that one of those had hidden could be later than the write, and become visible again.
+    /// In a bucket that shows one value, a write must be later than all versions that it replaces. Otherwise
+    /// a version that one of those had hidden could be later than the write, and become visible again.
     fn time_of(&self, write: &Write, policy: Policy) -> WallTime {
         match self.siblings.latest_time() {
             Some(WallTime(latest)) if policy == Policy::OneValue && !self.may_be_outdated(write) => {
@@ -184,7 +206,8 @@ impl Record {
 
     /// Returns the next dot for this record, in the first of `lanes` that is free.
     ///
-    /// The record's actor continues only if this store cannot have forgotten any of its dots, and neither the record nor the client's context has a later one. Otherwise a new actor starts.
+    /// The record's actor continues only if this store cannot have forgotten any of its dots, and neither the
+    /// record nor the client's context has a later one. Otherwise a new actor starts.
     fn next_dot(
         &self,
         lanes: core::ops::Range<u64>,

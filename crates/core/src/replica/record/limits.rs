@@ -1,12 +1,15 @@
 //! Limits on how far client writes can grow a key.
 //!
-//! A merge must never fail, because both sides may have acknowledged writes. So only a coordinator checks these limits, and a record has room for many times as much. A write that does not make the key larger is always accepted, so that clients can shrink it again.
+//! A merge must never fail, because both sides may have acknowledged writes. So only a coordinator checks
+//! these limits, and a record has room for many times as much. A write that does not make the key larger is
+//! always accepted, so that clients can shrink it again.
 
 use super::{UpdateError, Write, WriteContent};
 use crate::datatype::{Kind, MergedValue, Refusal};
 use crate::version::{SIBLINGS_MAX, Siblings, Value};
 
-/// The maximum total number of entries in the causal histories of all siblings. Only contexts from other keys can add this many.
+/// The maximum total number of entries in the causal histories of all siblings. Only contexts from other keys
+/// can add this many.
 const PAST_ENTRIES_MAX: usize = 1 << 17;
 
 /// Tombstones do not count as siblings, but a record must have room for them too.

@@ -48,14 +48,16 @@ impl Record {
         Cow::Borrowed(write)
     }
 
-    /// Returns the last dot from the store of `mint` that the stored state covers. A planted bug continues counting from there.
+    /// Returns the last dot from the store of `mint` that the stored state covers. A planted bug continues
+    /// counting from there.
     fn last_received_dot(&self, mint: Actor) -> Option<Dot> {
         let seen = self.siblings.context().0;
         let is_own = |dot: &Dot| dot.actor.node == mint.node && dot.actor.store == mint.store;
         seen.entries().iter().copied().filter(is_own).max()
     }
 
-    /// Returns `write` as it would act if all siblings shared one version vector. Unless the client had read the entire state, it replaces none of the stored versions.
+    /// Returns `write` as it would act if all siblings shared one version vector. Unless the client had read
+    /// the entire state, it replaces none of the stored versions.
     fn without_dots(&self, write: &Write) -> Write {
         let mut write = write.clone();
         if !write.context.0.covers(&self.siblings.context().0) {

@@ -47,7 +47,8 @@ impl Store {
         (coordinate, within)
     }
 
-    /// Writes a value with this context, and checks the result against the limit. Returns whether the write was accepted.
+    /// Writes a value with this context, and checks the result against the limit. Returns whether the write
+    /// was accepted.
     fn put(&mut self, context: Context, bytes: u8) -> bool {
         let before = self.record.siblings.value_bytes();
         let (coordinate, within) = self.update(context, bytes);
@@ -80,8 +81,8 @@ impl Store {
 }
 
 cartwheel_laws::laws! {
-    /// Runs two coordinators. Each gets writes without a context, writes with an old context, and states from the
-    /// other.
+    /// Runs two coordinators. Each gets writes without a context, writes with an old context, and states from
+    /// the other.
     fn only_merges_exceed_the_limit_and_a_write_can_always_replace_all_siblings(steps: Vec<(bool, u8, u8)>) -> bool {
         let mut stores = [Store { node: 1, ..Store::default() }, Store { node: 2, ..Store::default() }];
         for (is_first, action, bytes) in steps {

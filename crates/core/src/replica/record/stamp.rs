@@ -1,4 +1,5 @@
-//! Retention timestamps, which let a tombstone wait out its [retention](crate::NodeConfig::tombstone_retention) on disk, without using memory.
+//! Retention timestamps, which let a tombstone wait out its
+//! [retention](crate::NodeConfig::tombstone_retention) on disk, without using memory.
 
 use core::time::Duration;
 
@@ -13,9 +14,11 @@ pub struct Stamp {
     pub(crate) state: u64,
     /// No disk with a higher fence has an older version of the key. 0 if the members have not agreed on that.
     pub fence: u64,
-    /// When the retention started. `None` if the stamp was written by release 803ff86f, which does not record it.
+    /// When the retention started. `None` if the stamp was written by release 803ff86f, which does not record
+    /// it.
     pub since: Option<WallTime>,
-    /// When the retention ends under the latest setting, for stores that cannot scan by `since`. `None` if it is over.
+    /// When the retention ends under the latest setting, for stores that cannot scan by `since`. `None` if it
+    /// is over.
     pub due: Option<WallTime>,
 }
 
@@ -25,7 +28,8 @@ impl Stamp {
         Self { state: state.0 as u64, fence, since: Some(now), due: Some(due) }
     }
 
-    /// Returns this stamp with the retention period of `new`, as of the time of `new`. If its start is unknown, the retention starts then.
+    /// Returns this stamp with the retention period of `new`, as of the time of `new`. If its start is
+    /// unknown, the retention starts then.
     fn continued(self, new: Self) -> Self {
         let Some(now) = new.since else { return self };
         let Some(new_due) = new.due else { return self };
@@ -36,20 +40,23 @@ impl Stamp {
 }
 
 impl Record {
-    /// Returns whether [`ScanTombstones`](crate::internal::StorageOp::ScanTombstones) returns this record: it has only tombstones, no hints, and no retention in progress.
+    /// Returns whether [`ScanTombstones`](crate::internal::StorageOp::ScanTombstones) returns this record: it
+    /// has only tombstones, no hints, and no retention in progress.
     pub fn is_reapable(&self) -> bool {
         self.has_only_tombstones()
             && self.hints.is_empty()
             && self.current_stamp().is_none_or(|stamp| stamp.due.is_none())
     }
 
-    /// Returns when the retention of this record's tombstones started, if it is in progress. An unknown start counts as long ago.
+    /// Returns when the retention of this record's tombstones started, if it is in progress. An unknown start
+    /// counts as long ago.
     pub fn waits_since(&self) -> Option<WallTime> {
         let stamp = self.current_stamp().filter(|stamp| stamp.due.is_some())?;
         Some(stamp.since.unwrap_or_default())
     }
 
-    /// Returns whether [`ScanExpired`](crate::internal::StorageOp::ScanExpired) with these times returns this record.
+    /// Returns whether [`ScanExpired`](crate::internal::StorageOp::ScanExpired) with these times returns this
+    /// record.
     pub fn is_due(&self, now: WallTime, stamped_by: WallTime) -> bool {
         self.siblings.next_expiry().is_due(now) || self.waits_since().is_some_and(|since| since <= stamped_by)
     }
@@ -81,7 +88,8 @@ impl Record {
         Ok(stamp)
     }
 
-    /// Makes the tombstones visible to the reaper's scans again. If that is too early, the next stamp continues the retention.
+    /// Makes the tombstones visible to the reaper's scans again. If that is too early, the next stamp
+    /// continues the retention.
     pub(super) fn end_wait(&mut self) {
         self.stamp = self.current_stamp().map(|stamp| Stamp { due: None, ..stamp });
     }

@@ -91,7 +91,8 @@ fn an_actor_does_not_continue_if_the_client_knows_a_later_dot_of_it() {
     assert_eq!(change.dot.unwrap().actor, actor(2));
 }
 
-/// A client's context can claim any dot of the next actor. The store still issues only dots that it can read back, and accepts more writes to the key.
+/// A client's context can claim any dot of the next actor. The store still issues only dots that it can read
+/// back, and accepts more writes to the key.
 #[test]
 fn a_forged_context_cannot_make_a_counter_overflow() {
     let claim = |mint, counter| Context([Dot { actor: actor(mint), counter }].into_iter().collect());
@@ -178,7 +179,8 @@ fn a_missing_record_cannot_get_a_hint() {
     assert_eq!(Update::Owe { home: HOME }.apply(None), Err(UpdateError::NotFound));
 }
 
-/// The Dynamo paper's truncation. Twelve actors of one store write a key in turn, so the entry of the first is pruned. A merge with a replica that still has the first version creates exactly one false sibling.
+/// The Dynamo paper's truncation. Twelve actors of one store write a key in turn, so the entry of the first
+/// is pruned. A merge with a replica that still has the first version creates exactly one false sibling.
 #[test]
 fn a_pruned_past_can_cause_one_false_sibling() {
     let mut siblings = Siblings::default();

@@ -16,18 +16,21 @@ use crate::limits::Limits;
 use crate::time::WallTime;
 use crate::version::{Actor, Digest, Dot, Policy, Siblings};
 
-/// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each request.
+/// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each
+/// request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Update {
     /// Issues a dot for a client's write, and adds the new version to the record.
     Coordinate {
         /// Behind a pointer to keep `Update` small, because every storage request is moved several times.
         write: Arc<Write>,
-        /// The dot that was issued for an earlier attempt of the request. If the record contains it, even if only in a causal history, no second dot is issued.
+        /// The dot that was issued for an earlier attempt of the request. If the record contains it, even if
+        /// only in a causal history, no second dot is issued.
         made: Option<Dot>,
         /// The actor to use if the record has none that may continue.
         mint: Actor,
-        /// The first boot of this store whose actors may continue. After a crash, or on a copy of the disk, the store may lack dots of earlier actors that peers or clients have seen.
+        /// The first boot of this store whose actors may continue. After a crash, or on a copy of the disk,
+        /// the store may lack dots of earlier actors that peers or clients have seen.
         continuous_since: u64,
         past_entries_max: u32,
         /// The home to store a hint for, if this node is a fallback.
@@ -35,33 +38,45 @@ pub enum Update {
         policy: Policy,
         flaw: Option<Flaw>,
     },
-    /// Merges a state from another node into the record. Adds a hint for the home `owed`, if this node is its fallback.
+    /// Merges a state from another node into the record. Adds a hint for the home `owed`, if this node is its
+    /// fallback.
     Merge { siblings: Siblings, owed: Option<NodeId>, policy: Policy },
     /// Adds a hint for `home` to an existing record.
     Owe { home: NodeId },
-    /// Replaces the hint for `home`, which is no longer a home of the key, with hints for the homes in `to`. If there are none, the hint is deleted, and this node keeps the key itself.
+    /// Replaces the hint for `home`, which is no longer a home of the key, with hints for the homes in `to`.
+    /// If there are none, the hint is deleted, and this node keeps the key itself.
     Redirect { home: NodeId, to: Vec<NodeId> },
     /// Changes nothing. Once it is durable, all earlier updates are too.
     Confirm,
-    /// Deletes the record, because all homes have durably stored the state `held`, or all nodes have agreed to reap this tombstone. The record stays if its state has changed since, or if it has hints.
+    /// Deletes the record, because all homes have durably stored the state `held`, or all nodes have agreed
+    /// to reap this tombstone. The record stays if its state has changed since, or if it has hints.
     Drop { held: Digest },
-    /// Deletes the hint for `home`, which has durably stored the state `delivered`. The hint stays if the state of the record has changed since.
+    /// Deletes the hint for `home`, which has durably stored the state `delivered`. The hint stays if the
+    /// state of the record has changed since.
     Settle { home: NodeId, delivered: Digest, settled: LastHintAction },
-    /// Rebuilds a damaged record from the merged state of the other homes. If that is empty, no record is created.
+    /// Rebuilds a damaged record from the merged state of the other homes. If that is empty, no record is
+    /// created.
     ///
-    /// This is the only update that a store applies to a record that fails its checksum, which it then treats as missing. If the record has become readable again, the state is merged into it.
+    /// This is the only update that a store applies to a record that fails its checksum, which it then treats
+    /// as missing. If the record has become readable again, the state is merged into it.
     Salvage { siblings: Siblings, policy: Policy },
-    /// Applies an [`Update::Coordinate`], unless the siblings would grow, and exceed `siblings_bytes_max` or [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max` limits the size of the resulting value instead.
+    /// Applies an [`Update::Coordinate`], unless the siblings would grow, and exceed `siblings_bytes_max` or
+    /// [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max` limits
+    /// the size of the resulting value instead.
     CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
-    /// Replaces the values of an existing record that have expired at `now` with tombstones. Also makes retained tombstones reapable again.
+    /// Replaces the values of an existing record that have expired at `now` with tombstones. Also makes
+    /// retained tombstones reapable again.
     Expire { now: WallTime, policy: Policy },
-    /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least `valid_from` stays, and only adopts the new retention period.
+    /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least
+    /// `valid_from` stays, and only adopts the new retention period.
     Stamp { stamp: Stamp, valid_from: u64 },
-    /// Applies a data type operation without letting its counters forget any request IDs, because an unreachable node may have counted the same requests.
+    /// Applies a data type operation without letting its counters forget any request IDs, because an
+    /// unreachable node may have counted the same requests.
     KeepingNames(Box<Update>),
 }
 
-/// Recordings contain hashes of outputs, so `Stamp` hashes like its released form, and the other released variants as `derive` would hash them.
+/// Recordings contain hashes of outputs, so `Stamp` hashes like its released form, and the other released
+/// variants as `derive` would hash them.
 impl Hash for Update {
     fn hash<H: Hasher>(&self, state: &mut H) {
         match self {
@@ -128,13 +143,16 @@ impl Hash for Change {
 /// Why an update was rejected. The record is left unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum UpdateError {
-    /// The record does not exist, or lacks the hint that the update was to delete or redirect. This keeps a hint from being subtracted from the totals twice.
+    /// The record does not exist, or lacks the hint that the update was to delete or redirect. This keeps a
+    /// hint from being subtracted from the totals twice.
     NotFound,
-    /// The state of the record has changed since the update was issued, or the record was to be deleted but has hints.
+    /// The state of the record has changed since the update was issued, or the record was to be deleted but
+    /// has hints.
     MovedOn,
     /// The data type rejects the operation.
     Mutation(Refusal),
-    /// The coordinator cannot issue a dot, because the context claims the last possible dot of the actor that was just created for this write. No correct client sends such a context.
+    /// The coordinator cannot issue a dot, because the context claims the last possible dot of the actor that
+    /// was just created for this write. No correct client sends such a context.
     Spent,
     /// The write would make the siblings too large or too many.
     SiblingsTooLarge {
@@ -163,7 +181,8 @@ impl Update {
 
     /// Applies this update to the `stored` record. This is a pure function.
     ///
-    /// Returns the new record, or `None` if the store must delete it, and the change to report to the core. After an error, the store leaves the record unchanged.
+    /// Returns the new record, or `None` if the store must delete it, and the change to report to the core.
+    /// After an error, the store leaves the record unchanged.
     pub fn apply(&self, stored: Option<&Record>) -> Result<(Option<Record>, Change), UpdateError> {
         self.apply_within(stored, &Limits::DEFAULT)
     }
@@ -197,7 +216,8 @@ impl Update {
                     policy: *policy,
                     limits,
                 };
-                let write = &*record.apply_planted_bugs(write, *mint, settings.past_entries_max, *policy, *flaw);
+                let write =
+                    &*record.apply_planted_bugs(write, *mint, settings.past_entries_max, *policy, *flaw);
                 let known = write.dot_in(&record.siblings, *made);
                 dot = Some(known.map_or_else(|| record.coordinate(write, settings), Ok)?);
                 homes_added = record.add_hints(*hint_home);

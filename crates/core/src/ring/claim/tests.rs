@@ -189,7 +189,8 @@ fn equal_nodes_are_the_first_homes_of_about_the_same_number_of_partitions() {
     }
 }
 
-/// With as many zones as homes, each zone stores every partition. With fewer zones, each stores every partition at least once. With more zones, none stores a partition twice.
+/// With as many zones as homes, each zone stores every partition. With fewer zones, each stores every
+/// partition at least once. With more zones, none stores a partition twice.
 #[test]
 fn zones_limit_the_shares_of_their_nodes() {
     for (zones, shares) in [
@@ -234,7 +235,8 @@ fn impossible_rings_are_refused() {
     assert_eq!(Ring::new(&[NodeId(1), NodeId(1)], 8, 3), Err(RingError::DuplicateMember(NodeId(1))));
 }
 
-/// A very large ring with many homes per partition lists only some of them. The others follow from the next partitions.
+/// A very large ring with many homes per partition lists only some of them. The others follow from the next
+/// partitions.
 #[test]
 #[ignore = "second tier: slow"]
 fn all_keys_have_n_homes_in_the_largest_ring() {

@@ -16,7 +16,8 @@ use crate::time::{Now, WallTime};
 pub(crate) struct RescueOrder {
     /// The writes of this boot and all later ones were made after the disk was copied.
     pub first_boot: Option<u64>,
-    /// The same for records with hints. It can be an earlier boot, whose other writes may have been deleted and reaped.
+    /// The same for records with hints. It can be an earlier boot, whose other writes may have been deleted
+    /// and reaped.
     pub first_hinted_boot: Option<u64>,
     /// Whether some bucket has a single home, so that all its records must be rescued.
     pub has_single_homes: bool,
@@ -62,7 +63,8 @@ impl RescueOrder {
         self.first_boot.is_some() || self.has_single_homes || self.written_since.is_some()
     }
 
-    /// Returns the homes of `key` that are reachable, or else any one receiver, which then hands the record off to the homes.
+    /// Returns the homes of `key` that are reachable, or else any one receiver, which then hands the record
+    /// off to the homes.
     pub(super) fn receivers_of(&self, key: &Key) -> Vec<NodeId> {
         let mut homes = self.cluster.ring.placement(key.token(), self.cluster.homes_per_key()).homes();
         homes.retain(|home| self.receivers.contains(home));
@@ -70,7 +72,8 @@ impl RescueOrder {
     }
 }
 
-/// Returns a time since which no write can have been deleted and reaped, if one is known. Reaping always raises the fence first.
+/// Returns a time since which no write can have been deleted and reaped, if one is known. Reaping always
+/// raises the fence first.
 fn unreaped_since(env: &Env, now: Now, cluster: &Cluster) -> Option<WallTime> {
     if cluster.fence == 0 {
         return Some(WallTime(0));

@@ -1,4 +1,5 @@
-//! Property tests on random histories, in which clients retry their writes on replicas that may not have seen the earlier attempts.
+//! Property tests on random histories, in which clients retry their writes on replicas that may not have seen
+//! the earlier attempts.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -41,7 +42,8 @@ fn requests_in(state: &Siblings) -> Vec<usize> {
     state.versions().iter().map(|version| version.request.0 as usize).collect()
 }
 
-/// Returns the final states of three replicas and, for each request, the requests that its client had seen, including itself.
+/// Returns the final states of three replicas and, for each request, the requests that its client had seen,
+/// including itself.
 fn play(steps: Vec<(u8, u8, u8)>) -> ([Siblings; 3], Vec<BTreeSet<usize>>) {
     let mut records: [Record; 3] = Default::default();
     let mut requests = Vec::<(Context, u32)>::new();

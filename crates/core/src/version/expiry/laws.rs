@@ -1,4 +1,5 @@
-//! Property tests of expiry, on random histories in which three replicas write, merge and expire independently.
+//! Property tests of expiry, on random histories in which three replicas write, merge and expire
+//! independently.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -152,7 +153,8 @@ version
         history.unexpired().all(has) && !history.read(WallTime(history.now.0 + DATA_TYPE_TTL_US)).is_found()
     }
 
-    /// The first replica extends the counter's expiry before each step, while the others may find their copies expired.
+    /// The first replica extends the counter's expiry before each step, while the others may find their
+    /// copies expired.
     fn a_counter_that_is_renewed_in_time_loses_nothing(steps: Steps) -> bool {
         let steps = steps.into_iter().flat_map(|step| [(4, 0, 0), step]).collect();
         let history = History::of_changes(steps, |step| Op::Counter(1 << (2 * step)));
@@ -223,7 +225,8 @@ fn a_remove_waits_for_expired_changes_only_if_its_client_has_read_them() {
 
 #[test]
 fn a_delete_outlasts_the_expiry_of_later_changes() {
-    // The second replica gets the first increment, misses the delete and two short-lived increments, and makes its own.
+    // The second replica gets the first increment, misses the delete and two short-lived increments, and
+    // makes its own.
     let steps = vec![(4, 0, 0), (1, 1, 0), (3, 0, 0), (4, 0, 0), (4, 0, 0), (0, 0, 0), (4, 1, 0)];
     let history = History::play(steps, Policy::KeepSiblings, |step, _| {
         let change = WriteContent::Changed(Arc::new(Mutation { op: Op::Counter(1 << step), context: None }));

@@ -5,7 +5,8 @@ use crate::version::Expiry;
 const A: Actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
 const B: Actor = Actor { node: NodeId(2), store: StoreId(1), boot: 1, sequence: 1 };
 
-/// Creates the version with the dot `counter` of `actor`, written by a client that had read the dots in `seen`.
+/// Creates the version with the dot `counter` of `actor`, written by a client that had read the dots in
+/// `seen`.
 fn write(actor: Actor, counter: u64, written_at: u64, seen: &[Dot]) -> Version {
     let mut past = VersionVector::EMPTY;
     seen.iter().for_each(|dot| past.insert(*dot));
@@ -101,8 +102,8 @@ fn states_are_the_same_set_exactly_if_their_digests_are_equal() {
     let first = write(A, 1, 0, &[]);
     let other = write(B, 1, 0, &[]);
     let delete = Version { value: Value::Tombstone, ..first.clone() };
-    let states =
-        [&[][..], &[&first], &[&other], &[&first, &other], &[&delete]].map(|versions| state(versions.iter().copied()));
+    let states = [&[][..], &[&first], &[&other], &[&first, &other], &[&delete]]
+        .map(|versions| state(versions.iter().copied()));
     for (i, one) in states.iter().enumerate() {
         for (j, another) in states.iter().enumerate() {
             assert_eq!(one.is_same_set(another), one.digest() == another.digest(), "{i} and {j}");

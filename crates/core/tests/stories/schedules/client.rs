@@ -29,7 +29,8 @@ pub struct Client {
     pub attempts_run: u32,
     pub succeeded_at: Option<Instant>,
     pub ended_at: Instant,
-    /// Whether a node handled one of this client's requests while a clock was wrong and it could not read a majority of correct ones.
+    /// Whether a node handled one of this client's requests while a clock was wrong and it could not read a
+    /// majority of correct ones.
     pub has_met_clock_doubt: bool,
 }
 

@@ -21,14 +21,17 @@ pub enum Guarantee {
     Invariants,
 }
 
-/// The accepted cases in which a value that should be gone is present. `docs/design/schedules.md` explains why they remain.
+/// The accepted cases in which a value that should be gone is present. `docs/design/schedules.md` explains
+/// why they remain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exemption {
     /// A put was executed twice, and the client that removed it had read only the earlier attempt.
     LaterAttempt,
-    /// An operation on a data type was executed twice, and the client that removed it had read only one execution.
+    /// An operation on a data type was executed twice, and the client that removed it had read only one
+    /// execution.
     RepeatedChange,
-    /// A value outlives its time to live, because its writer's or reader's node could not outvote a wrong clock.
+    /// A value outlives its time to live, because its writer's or reader's node could not outvote a wrong
+    /// clock.
     ClockInDoubt,
 }
 
@@ -100,7 +103,8 @@ fn has_expired(writer: &Client, written_at: Instant, now: Instant) -> bool {
     matches!(writer.action, Action::PutFor(_, ttl) if written_at + Duration::from_secs(ttl.into()) <= now)
 }
 
-/// Returns whether the value of `writer` may have expired, or was removed by a write that was not itself lost.
+/// Returns whether the value of `writer` may have expired, or was removed by a write that was not itself
+/// lost.
 fn may_be_missing(actors: &[Client], writer: &Client, read: &Read) -> bool {
     let Some(name) = writer.action.written() else { return true };
     let stands = |remover: &Client| {
@@ -111,7 +115,8 @@ fn may_be_missing(actors: &[Client], writer: &Client, read: &Read) -> bool {
         || actors.iter().any(|client| client.removes(name) && client.began_at <= read.at && stands(client))
 }
 
-/// An exemption requires evidence from the stores: the client's retry produced a second dot, which the remover had not read.
+/// An exemption requires evidence from the stores: the client's retry produced a second dot, which the
+/// remover had not read.
 fn exemption(world: &World, writer: &Client, remover: &Client) -> Option<Exemption> {
     let context = &remover.read.as_ref()?.context.0;
     let executions: Vec<_> =
@@ -123,7 +128,8 @@ fn exemption(world: &World, writer: &Client, remover: &Client) -> Option<Exempti
         let read = executions.iter().filter(|(dot, _)| context.contains(*dot)).count();
         return (1..executions.len()).contains(&read).then_some(Exemption::RepeatedChange);
     }
-    let attempt = |write: &Write| (0..writer.attempts_run).find(|earlier| writer.context(*earlier) == write.context);
+    let attempt =
+        |write: &Write| (0..writer.attempts_run).find(|earlier| writer.context(*earlier) == write.context);
     let read = executions.iter().filter(|(dot, _)| context.contains(*dot));
     let last_read = read.filter_map(|(_, write)| attempt(write)).max()?;
     executions.iter().any(|(_, write)| attempt(write) > Some(last_read)).then_some(Exemption::LaterAttempt)

@@ -1,4 +1,5 @@
-//! Breadth-first search over a story's schedules. Each run starts the nodes from scratch, because a node cannot be cloned.
+//! Breadth-first search over a story's schedules. Each run starts the nodes from scratch, because a node
+//! cannot be cloned.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;

@@ -1,4 +1,5 @@
-//! One run of a story under one schedule. Steps take no time, and run in the order in which they arise. Time advances when none are left.
+//! One run of a story under one schedule. Steps take no time, and run in the order in which they arise. Time
+//! advances when none are left.
 
 mod faults;
 mod steps;
@@ -168,9 +169,11 @@ impl<'a> World<'a> {
         self.run_until(Self::is_settled);
     }
 
-    /// Returns whether all nodes are serving, the homes agree, and nothing is left that could bring them another version.
+    /// Returns whether all nodes are serving, the homes agree, and nothing is left that could bring them
+    /// another version.
     fn is_settled(&self) -> bool {
-        let digest = |machine: &Machine| machine.disk.records.values().next().map(|record| record.siblings.digest());
+        let digest =
+            |machine: &Machine| machine.disk.records.values().next().map(|record| record.siblings.digest());
         let is_idle = |machine: &Machine| {
             let status = machine.node.as_ref().map(|node| node.status());
             status.is_some_and(|status| status.serves() && status.requests_running() == 0)

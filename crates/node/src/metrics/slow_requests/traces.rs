@@ -1,6 +1,10 @@
-//! Tracing of in-flight client requests through the core's inputs and outputs, to find out what each one waits for.
+//! Tracing of in-flight client requests through the core's inputs and outputs, to find out what each one
+//! waits for.
 //!
-//! The core does not say which request a message is for. An output is attributed to a request if it has that request's key and was caused by an input attributed to the same request. A timeout or a sync can affect many requests, so the outputs it causes go to the request that has already used the same operation ID, or failing that, to the oldest request with that key.
+//! The core does not say which request a message is for. An output is attributed to a request if it has that
+//! request's key and was caused by an input attributed to the same request. A timeout or a sync can affect
+//! many requests, so the outputs it causes go to the request that has already used the same operation ID, or
+//! failing that, to the oldest request with that key.
 
 use std::collections::{BTreeMap, BTreeSet};
 

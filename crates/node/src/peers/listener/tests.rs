@@ -127,7 +127,8 @@ async fn random_bytes_are_refused_whatever_they_are() {
     }
 }
 
-/// A machine that loses power does not close its connections. Without keepalive the node would not notice, because it only reads from them.
+/// A machine that loses power does not close its connections. Without keepalive the node would not notice,
+/// because it only reads from them.
 #[tokio::test]
 async fn accepted_connections_use_keepalive() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");

@@ -1,6 +1,7 @@
 //! Tests that send every route and every message as every kind of client.
 //!
-//! The required permissions are deliberately duplicated here, so that an accidental change to the table fails a test. The tests also fail if they miss a table row, an admin route, a kind of call, or a message.
+//! The required permissions are deliberately duplicated here, so that an accidental change to the table fails
+//! a test. The tests also fail if they miss a table row, an admin route, a kind of call, or a message.
 
 use std::collections::BTreeSet;
 
@@ -220,7 +221,8 @@ struct TestClient {
 const SCOPES: [&str; 7] =
     ["", "default", "maps", "default/carts", "maps/carts", "default/cards", "sets/carts"];
 
-/// Returns a client without credentials, one with a wrong password, and `alice` with each single grant, all permissions but one, none, and all.
+/// Returns a client without credentials, one with a wrong password, and `alice` with each single grant, all
+/// permissions but one, none, and all.
 fn clients() -> Vec<TestClient> {
     let alice = |grants| TestClient { user: Some("alice:"), grants };
     let all_permissions = || Permission::ALL.into_iter().map(|permission| (permission, ""));

@@ -1,6 +1,7 @@
 //! Rules for timestamps that are in the wrong order, and for values that expire at the wrong time.
 //!
-//! The node that receives a write from a client timestamps it with its wall clock, or just after the latest version that the client has read if that is later.
+//! The node that receives a write from a client timestamps it with its wall clock, or just after the latest
+//! version that the client has read if that is later.
 
 use std::cmp::Reverse;
 
@@ -15,7 +16,8 @@ use crate::explanation::words::{and, seconds};
 use crate::internal::Fault;
 use crate::scenario::Span;
 
-/// How far a timestamp is set after the latest version that the client has read, if the node's clock is not already later.
+/// How far a timestamp is set after the latest version that the client has read, if the node's clock is not
+/// already later.
 const AFTER_CONTEXT_US: u64 = 2;
 
 type Stamp = (WriteId, WallTime);
@@ -28,7 +30,8 @@ struct Stamping<'a> {
     clock: &'a Arrival,
 }
 
-/// Explains why `kept` has the later timestamp although it was written first. Adds nothing if it was not written first.
+/// Explains why `kept` has the later timestamp although it was written first. Adds nothing if it was not
+/// written first.
 pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -> Option<()> {
     let early = stamping(trail, kept)?;
     let late = stamping(trail, lost)?;
@@ -109,7 +112,8 @@ fn origin(trail: &Trail, mut stamp: Stamp) -> Option<Stamping<'_>> {
     }
 }
 
-/// Returns the fewest jumps that put the first clock `gap_us` ahead of the second. Its total lead is `skew_us`.
+/// Returns the fewest jumps that put the first clock `gap_us` ahead of the second. Its total lead is
+/// `skew_us`.
 fn decisive_jumps<'a>(
     trail: &'a Trail,
     early: Stamping<'_>,

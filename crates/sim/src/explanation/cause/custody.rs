@@ -119,7 +119,8 @@ pub struct Custody<'a> {
 }
 
 impl Custody<'_> {
-    /// Describes how the copy was lost, as the predicate of a sentence about its node, such as `lost it due to the fault …`.
+    /// Describes how the copy was lost, as the predicate of a sentence about its node, such as
+    /// `lost it due to the fault …`.
     pub fn end(&self, trail: &Trail, subject: &Subject<'_>, cause: &mut Cause) -> Option<String> {
         let event = self.removal?;
         if let Some(change) = event.disk_change() {
@@ -219,7 +220,8 @@ pub fn destroys(fault: &Fault) -> bool {
     matches!(fault, Fault::Remove { .. } | Fault::Replace { .. } | Fault::Cancel { .. })
 }
 
-/// Groups the nodes that share a predicate: `n1 and n2 lost it; n3 dropped it`. Every predicate must therefore work with both a singular and a plural subject.
+/// Groups the nodes that share a predicate: `n1 and n2 lost it; n3 dropped it`. Every predicate must
+/// therefore work with both a singular and a plural subject.
 pub fn clauses(predicates: impl IntoIterator<Item = (Lane, String)>) -> String {
     let mut groups: Vec<(Vec<Lane>, String)> = Vec::new();
     for (node, predicate) in predicates {

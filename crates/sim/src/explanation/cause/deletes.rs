@@ -139,7 +139,8 @@ fn reaped(event: &Event) -> Option<String> {
     ))
 }
 
-/// Explains a tombstone that was reaped while another node still held `write` (or any value, if `write` is `None`). Adds nothing if no node did.
+/// Explains a tombstone that was reaped while another node still held `write` (or any value, if `write` is
+/// `None`). Adds nothing if no node did.
 pub fn reaped_early(
     trail: &Trail,
     (event, _): Store<'_>,

@@ -69,7 +69,8 @@ fn last_start<'a>(trail: &'a Trail, event: &Event) -> Option<&'a Event> {
     trail.before(event).find(|step| step.lane == event.lane && step.what == StepKind::Up)
 }
 
-/// Looks for a gap between two of the node's updates, during which its record disappeared or changed without an update.
+/// Looks for a gap between two of the node's updates, during which its record disappeared or changed without
+/// an update.
 fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut Cause) -> Option<()> {
     let node = first.lane;
     let earlier = trail.stores_before(second.0, node).take_while(|(event, _)| event.seq >= first.seq);

@@ -77,7 +77,8 @@ pub fn failed(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option
     Some(())
 }
 
-/// Points to the setting responsible for a request whose first attempt is `first`. `met` lists the obstacles it encountered that no fault explains.
+/// Points to the setting responsible for a request whose first attempt is `first`. `met` lists the obstacles
+/// it encountered that no fault explains.
 fn name_setting(trail: &Trail, first: &Event, end: &Event, met: &[Kind<'_>], cause: &mut Cause) {
     let is_overloaded = met
         .iter()
@@ -114,7 +115,8 @@ fn name_setting(trail: &Trail, first: &Event, end: &Event, met: &[Kind<'_>], cau
     }
 }
 
-/// Returns how long the request `sent` and its response were in flight, if that accounts for most of the latency.
+/// Returns how long the request `sent` and its response were in flight, if that accounts for most of the
+/// latency.
 fn client_transit_ns(trail: &Trail, sent: &Event, end: &Event) -> Option<u64> {
     let response =
         trail.before(end).find(|event| event.what == StepKind::Send && event.peer() == Some(sent.lane))?;
@@ -226,7 +228,8 @@ fn of_put<'a>(trail: &'a Trail, sent: &'a Event, arrival: &'a Event, end: &'a Ev
         .find(|event| event.store().is_some() && event.request == sent.request && is_candidate(event.lane));
     let Some(stored) = stored else {
         let mut found = of_peers(trail, arrival, end, &offers);
-        // If the node gave up for a local reason, its peers are not to blame, unless it could reach none of them.
+        // If the node gave up for a local reason, its peers are not to blame, unless it could reach none of
+        // them.
         let others = arrival.homes().into_iter().filter(|home| *home != node).count();
         if offers.is_empty() && found.len() < others && of_own(trail, sent, arrival, end).is_some() {
             return Vec::new();

@@ -1,4 +1,5 @@
-//! Rules for an invalid ring, for members that disagree, and for a node that mistakes its disk for a stale one.
+//! Rules for an invalid ring, for members that disagree, and for a node that mistakes its disk for a stale
+//! one.
 
 use cartwheel_check::{Violation, ViolationKind};
 use cartwheel_core::internal::Event as Note;

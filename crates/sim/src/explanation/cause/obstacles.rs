@@ -1,6 +1,7 @@
 //! What kept a node from receiving a message, or from answering it in time.
 //!
-//! The recording shows how far the message and its reply got. A fault is blamed only if it was in effect at that place and time.
+//! The recording shows how far the message and its reply got. A fault is blamed only if it was in effect at
+//! that place and time.
 
 use cartwheel_core::internal::Event as Note;
 use cartwheel_core::message::ReplicaError;
@@ -162,7 +163,8 @@ pub fn between_nodes<'a>(trail: &'a Trail, (from, to): (Lane, Lane), now: &'a Ev
     })
 }
 
-/// Returns why `node`, which never held the write, still does not have it at `end`: the obstacle at the time of the write, and a later one if another fault took over.
+/// Returns why `node`, which never held the write, still does not have it at `end`: the obstacle at the time
+/// of the write, and a later one if another fault took over.
 pub fn of_write<'a>(
     trail: &'a Trail,
     subject: &Subject<'a>,
@@ -316,7 +318,8 @@ fn is_read(request: &Event) -> bool {
         .is_some_and(|message| matches!(message.kind, MessageKind::Read | MessageKind::Get))
 }
 
-/// Returns the obstacle for a node that received `request` at `arrival` and whose disk has not finished the work by `now`.
+/// Returns the obstacle for a node that received `request` at `arrival` and whose disk has not finished the
+/// work by `now`.
 pub fn busy<'a>(trail: &'a Trail, request: &Event, arrival: &'a Event, now: &Event) -> Obstacle<'a> {
     let fault = stall(trail, arrival.lane, request, now);
     let kind = slowness(trail, arrival).filter(|_| fault.is_none()).map_or(Kind::Busy, Kind::SlowDisk);

@@ -10,7 +10,8 @@ use crate::explanation::trace::Lane;
 use crate::explanation::trace::recording::StepKind;
 use crate::internal::Fault;
 
-/// Explains the refusal of the last operator request after `faults_end`. Adds nothing if that request was not refused.
+/// Explains the refusal of the last operator request after `faults_end`. Adds nothing if that request was not
+/// refused.
 pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<()> {
     let reply = trail.after(faults_end).rfind(|event| event.what == StepKind::Operator)?;
     let error = reply.refusal()?;

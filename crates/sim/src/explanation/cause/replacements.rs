@@ -27,7 +27,8 @@ pub fn replaced(trail: &Trail, write: WriteId, cause: &mut Cause) -> Option<()> 
     }
 }
 
-/// Returns the first time `write` was discarded for a version whose writer had not read it. If the writer had read it, the search continues with that version.
+/// Returns the first time `write` was discarded for a version whose writer had not read it. If the writer had
+/// read it, the search continues with that version.
 pub fn wrong_drop(trail: &Trail, mut write: WriteId) -> Option<(Store<'_>, Replacement)> {
     let drops: Vec<_> = trail
         .stores()

@@ -93,7 +93,8 @@ fn new_home(trail: &Trail, event: &Event, cause: &mut Cause) -> Option<()> {
     Some(())
 }
 
-/// Returns the arrival of the get that a node answers with `response`, and the replica reads that it sent for that get.
+/// Returns the arrival of the get that a node answers with `response`, and the replica reads that it sent for
+/// that get.
 pub fn reads<'a>(trail: &'a Trail, response: &Event) -> Option<(&'a Event, Vec<&'a Event>)> {
     let began = trail
         .before(response)

@@ -6,7 +6,8 @@ use crate::explanation::trace::MessageKind;
 use crate::explanation::words::and;
 use crate::internal::Fault;
 
-/// Returns the last change to the bucket before `now` that satisfies `is_wanted`, unless its properties have been reset since.
+/// Returns the last change to the bucket before `now` that satisfies `is_wanted`, unless its properties have
+/// been reset since.
 fn last_change<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn(&Fault) -> bool) -> Option<&'a Event> {
     let is_reset = |fault: &Fault| matches!(fault, Fault::ResetProps { .. });
     let is_match = |event: &&Event| {
@@ -17,7 +18,8 @@ fn last_change<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn(&Fault) -> 
     trail.before(now).find(is_match).filter(|event| !event.fault().is_some_and(is_reset))
 }
 
-/// Returns the last fault before `now` that made the bucket keep only one value. Nodes may still apply that setting after it is reverted.
+/// Returns the last fault before `now` that made the bucket keep only one value. Nodes may still apply that
+/// setting after it is reverted.
 pub fn one_value<'a>(trail: &'a Trail, now: &Event) -> Option<&'a Event> {
     trail.fault(..=now.at_ns, |fault| match fault {
         Fault::SetBucketProps { allow_mult, last_write_wins, .. }

@@ -1,4 +1,5 @@
-//! Rules for a get that missed an acknowledged write: why the nodes that answered did not have it, and why the nodes that had it were not part of the quorum.
+//! Rules for a get that missed an acknowledged write: why the nodes that answered did not have it, and why
+//! the nodes that had it were not part of the quorum.
 
 use cartwheel_check::Violation;
 

@@ -1,6 +1,9 @@
 //! The search for the faults that a failure requires, by rerunning the scenario without each of them.
 //!
-//! Removing a fault slightly changes everything after it, so a single run can pass by chance. The conclusion therefore rests on several seeds. A fault that the chain does not mention did not affect this particular failure, so it takes more failing seeds to blame it. The number of runs depends only on the event count of the failing run, so every machine gives the same answer.
+//! Removing a fault slightly changes everything after it, so a single run can pass by chance. The conclusion
+//! therefore rests on several seeds. A fault that the chain does not mention did not affect this particular
+//! failure, so it takes more failing seeds to blame it. The number of runs depends only on the event count of
+//! the failing run, so every machine gives the same answer.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,11 +26,13 @@ const SUSPECTS_MAX: usize = 3;
 /// Limits on the additional runs that look for the required faults.
 #[derive(Clone, Copy)]
 pub struct Effort<'a> {
-    /// The number of seeds for each suspect, or `None` to derive it from the length of the run. 0 disables the additional runs.
+    /// The number of seeds for each suspect, or `None` to derive it from the length of the run. 0 disables
+    /// the additional runs.
     pub seeds: Option<u64>,
     /// The number of threads to run seeds on.
     pub threads: usize,
-    /// Called before each run. Once it returns `false`, the search stops and the cause gets no sentence about faults.
+    /// Called before each run. Once it returns `false`, the search stops and the cause gets no sentence about
+    /// faults.
     pub may_continue: &'a (dyn Fn() -> bool + Sync),
 }
 
@@ -101,7 +106,8 @@ impl Suspects<'_> {
         ))
     }
 
-    /// Returns the conclusion about `suspects`, or `None` if chance could explain the results. `failures` holds the number of failing seeds with all faults, followed by the number without each suspect.
+    /// Returns the conclusion about `suspects`, or `None` if chance could explain the results. `failures`
+    /// holds the number of failing seeds with all faults, followed by the number without each suspect.
     fn verdict(&self, named: &[Fault], suspects: &[usize], seeds: u64, failures: &[u64]) -> Option<String> {
         let faults = &self.scenario.fault;
         let all = failures[0];
@@ -133,7 +139,8 @@ impl Suspects<'_> {
         Some(format!("{finding} {share}; {without}, {}", count(left)))
     }
 
-    /// Returns the faults without which this seed passes, and the remaining run budget. Faults in the chain are tried first.
+    /// Returns the faults without which this seed passes, and the remaining run budget. Faults in the chain
+    /// are tried first.
     fn suspects(&self, named: &[Fault], runs: u64) -> Option<(Vec<usize>, u64)> {
         let faults = &self.scenario.fault;
         let (mut order, others): (Vec<usize>, Vec<usize>) =
@@ -169,7 +176,8 @@ impl Suspects<'_> {
         ))
     }
 
-    /// Removes faults as long as this seed keeps failing. Returns `None` if it does not fail with all of `faults`.
+    /// Removes faults as long as this seed keeps failing. Returns `None` if it does not fail with all of
+    /// `faults`.
     fn sufficient_part(&self, mut faults: Vec<Fault>) -> Option<Vec<Fault>> {
         let fails = |faults: &[Fault]| {
             let variant = Scenario { fault: faults.to_vec(), ..self.scenario.clone() };
@@ -205,7 +213,8 @@ impl Suspects<'_> {
         Some((seeds, sums))
     }
 
-    /// Counts the failures of each variant. `seeds` are offsets from the failing run's seed. An invalid variant counts as failing, so that the fault it lacks is not blamed.
+    /// Counts the failures of each variant. `seeds` are offsets from the failing run's seed. An invalid
+    /// variant counts as failing, so that the fault it lacks is not blamed.
     fn failures(&self, variants: &[Scenario], seeds: std::ops::Range<u64>) -> Option<Vec<u64>> {
         let jobs = Mutex::new(seeds.flat_map(|seed| (0..variants.len()).map(move |variant| (seed, variant))));
         let sums: Vec<AtomicU64> = variants.iter().map(|_| AtomicU64::new(0)).collect();
@@ -236,7 +245,8 @@ impl Suspects<'_> {
     }
 }
 
-/// Returns whether the chain mentions `listed`. For a compound fault, it mentions the individual crashes, partitions and restarts.
+/// Returns whether the chain mentions `listed`. For a compound fault, it mentions the individual crashes,
+/// partitions and restarts.
 fn is_named(listed: &Fault, named: &[Fault]) -> bool {
     named.iter().any(|part| {
         let is_within =

@@ -89,7 +89,8 @@ fn shortened_on_arrival(trail: &Trail, store: Store<'_>, write: WriteId, cause: 
     Some(())
 }
 
-/// Describes two nodes that each kept their own version over the other's. Adds nothing if there is no such pair.
+/// Describes two nodes that each kept their own version over the other's. Adds nothing if there is no such
+/// pair.
 pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     let refusals = trail.stores().filter_map(|store| {
         let kept = store.1.before.versions().next()?;

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantArray};
 
-/// Additional measurements of a run. Times are in microseconds of simulated time. A time or a mean is `None` if the run had nothing to measure.
+/// Additional measurements of a run. Times are in microseconds of simulated time. A time or a mean is `None`
+/// if the run had nothing to measure.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Measurements {
-    /// The number of visits that ended or were missed, excluding YCSB's load phase. A visit is one action of a simulated client, and may make several requests.
+    /// The number of visits that ended or were missed, excluding YCSB's load phase. A visit is one action of
+    /// a simulated client, and may make several requests.
     pub visits: u64,
     /// The number of visits in which every request succeeded.
     pub visits_succeeded: u64,
@@ -18,25 +20,31 @@ pub struct Measurements {
     pub gets_first_attempt: u64,
     /// The number of puts that succeeded without a retry.
     pub puts_first_attempt: u64,
-    /// The number of gets that missed an acknowledged write by their own client. Measured only for plain values.
+    /// The number of gets that missed an acknowledged write by their own client. Measured only for plain
+    /// values.
     pub read_your_writes_violations: Option<u64>,
-    /// The number of gets that missed a write that their client had read before. Measured only for plain values.
+    /// The number of gets that missed a write that their client had read before. Measured only for plain
+    /// values.
     pub monotonic_reads_violations: Option<u64>,
     /// The number of rows in a request file that were not replayed because they fall after `duration`.
     pub requests_after_duration: Option<u64>,
-    /// The disk reads and updates of the busiest member, divided by the mean over all members. 1 is perfectly even.
+    /// The disk reads and updates of the busiest member, divided by the mean over all members. 1 is perfectly
+    /// even.
     pub imbalance: Option<f64>,
-    /// The fraction of members whose disk reads and updates are more than 15 % from the mean, as in section 6.2 of the Dynamo paper.
+    /// The fraction of members whose disk reads and updates are more than 15 % from the mean, as in section
+    /// 6.2 of the Dynamo paper.
     pub out_of_balance: Option<f64>,
     /// [`Report::bytes_received`](super::Report::bytes_received), broken down by purpose.
     pub bytes: BTreeMap<Traffic, u64>,
-    /// The time from the end of all faults until all homes (primary replicas) of each key agree, at a resolution of 100 ms.
+    /// The time from the end of all faults until all homes (primary replicas) of each key agree, at a
+    /// resolution of 100 ms.
     pub converge_us: Option<u64>,
     /// The mean time from when a node stops until another node suspects it.
     pub detect_first_us: Option<u64>,
     /// The mean time from when a node stops until all running members suspect it.
     pub detect_all_us: Option<u64>,
-    /// How often a node started to suspect a peer that was not down, paused or cut off from it. `None` in the leader-based design.
+    /// How often a node started to suspect a peer that was not down, paused or cut off from it. `None` in the
+    /// leader-based design.
     pub false_suspicions: Option<u64>,
     /// The mean time from a property change until all running members have the same cluster state.
     pub spread_us: Option<u64>,
@@ -44,15 +52,18 @@ pub struct Measurements {
     pub clock_entries_mean: Option<f64>,
     /// The largest number of entries in any of those vector clocks.
     pub clock_entries_max: u64,
-    /// The longest time for which one key was unavailable: from when a request for it was sent until any request for it succeeded.
+    /// The longest time for which one key was unavailable: from when a request for it was sent until any
+    /// request for it succeeded.
     pub gap_us: Option<u64>,
-    /// The number of puts that a leader rejected because the key had changed since it was read. Clients retry these puts.
+    /// The number of puts that a leader rejected because the key had changed since it was read. Clients retry
+    /// these puts.
     pub conflicts: u64,
     /// The number of leaders elected after the initial ones. `None` in the leaderless design.
     pub elections: Option<u64>,
     /// The load of each node, omitting nodes that never ran.
     pub nodes: Vec<NodeLoad>,
-    /// How often each kind of event occurred, by name, for counters that are newer than [`Counter`](super::Counter).
+    /// How often each kind of event occurred, by name, for counters that are newer than
+    /// [`Counter`](super::Counter).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub further_counters: BTreeMap<String, u64>,
     /// The pairs of features that occurred together. Only fuzzing campaigns report these.
@@ -98,7 +109,8 @@ pub struct NodeLoad {
     pub copies: u64,
     /// The number of client requests that it received, counting each attempt.
     pub client_requests: u64,
-    /// The number of record reads and updates, for any purpose, that its disk received while clients were active.
+    /// The number of record reads and updates, for any purpose, that its disk received while clients were
+    /// active.
     pub disk_requests: u64,
 }
 

@@ -1,4 +1,5 @@
-//! The report as a single HTML page with all data and scripts embedded. It needs no network access and no build step.
+//! The report as a single HTML page with all data and scripts embedded. It needs no network access and no
+//! build step.
 
 mod data;
 mod head;
@@ -24,7 +25,8 @@ use crate::internal::Scenario;
 const PAGE: &str = include_str!("page/index.html");
 const STYLE: &str = include_str!("page/style.css");
 
-/// The script modules, each after those that it imports. They are concatenated into one script, so their top-level names must be unique.
+/// The script modules, each after those that it imports. They are concatenated into one script, so their
+/// top-level names must be unique.
 const MODULES: [&str; 16] = [
     include_str!("page/words.js"),
     include_str!("page/dom.js"),

@@ -2,7 +2,8 @@
 
 use strum::{IntoStaticStr, VariantArray};
 
-/// A feature that a run can exercise. Those before [`Self::NodeDown`] apply to a key, the rest to a point in time.
+/// A feature that a run can exercise. Those before [`Self::NodeDown`] apply to a key, the rest to a point in
+/// time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "snake_case")]
 pub(crate) enum Feature {
@@ -46,7 +47,8 @@ impl Feature {
         1 << self as u64
     }
 
-    /// Returns whether the two features cannot be combined: a bucket has one kind of value, and a data type bucket always keeps siblings.
+    /// Returns whether the two features cannot be combined: a bucket has one kind of value, and a data type
+    /// bucket always keeps siblings.
     fn excludes(self, later: Self) -> bool {
         later <= Self::Map || (later == Self::OneValue && (Self::Counter..=Self::Map).contains(&self))
     }

@@ -1,6 +1,7 @@
 //! Terminal output for a report.
 //!
-//! The text leads with the verdict and states each fact once. Its parts are lists of rows, so that a command can insert the cause and the replay command between them.
+//! The text leads with the verdict and states each fact once. Its parts are lists of rows, so that a command
+//! can insert the cause and the replay command between them.
 
 pub(crate) mod checks;
 pub(crate) mod faults;
@@ -37,7 +38,8 @@ pub fn row(label: &str, text: impl fmt::Display) -> String {
     format!("{label:13} {text}")
 }
 
-/// Returns the rows that follow the verdict by default: faults, availability, latency, and how much was checked.
+/// Returns the rows that follow the verdict by default: faults, availability, latency, and how much was
+/// checked.
 pub fn overview(report: &Report) -> Vec<String> {
     [faults::brief(report), measurements::service(report), checks::brief(report), identity(report)].concat()
 }

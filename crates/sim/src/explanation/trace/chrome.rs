@@ -1,6 +1,9 @@
-//! Export to Chrome's trace event format, which Perfetto (<https://ui.perfetto.dev>) reads. Each node is a process, and all clients share one more. Messages are arrows, client requests are spans, and faults are instants.
+//! Export to Chrome's trace event format, which Perfetto (<https://ui.perfetto.dev>) reads. Each node is a
+//! process, and all clients share one more. Messages are arrows, client requests are spans, and faults are
+//! instants.
 //!
-//! Arrows must start and end in a slice, so a node's steps at the same time form one slice of at most a microsecond.
+//! Arrows must start and end in a slice, so a node's steps at the same time form one slice of at most a
+//! microsecond.
 
 use std::io::{self, Write};
 
@@ -55,7 +58,8 @@ fn pid(lane: Lane) -> u32 {
     }
 }
 
-/// Returns the thread ID of a lane. Each client is a thread of the clients' process, and a node has one thread.
+/// Returns the thread ID of a lane. Each client is a thread of the clients' process, and a node has one
+/// thread.
 fn tid(lane: Lane) -> u32 {
     if let Lane::Client(client) = lane { client + 1 } else { 1 }
 }
@@ -125,7 +129,8 @@ fn describe_step(recording: &Recording, step: &Step) -> String {
     [title, join(&step.keys, " "), recording.text(step).to_owned()].join(" ").trim_end().to_owned()
 }
 
-/// Writes an arrow for each received message, from the slice in which it was sent to the slice in which it arrived.
+/// Writes an arrow for each received message, from the slice in which it was sent to the slice in which it
+/// arrived.
 fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
     for step in recording.steps.iter().filter(|step| step.what == StepKind::Receive) {
         let Some((index, message)) = step.message.map(|index| (index, &recording.messages[index])) else {

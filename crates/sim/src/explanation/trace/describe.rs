@@ -79,7 +79,8 @@ impl Operations {
     }
 }
 
-/// Returns the name of a request: `c3.7` is the seventh request of client 3. Real clients use random IDs, which are shown in hexadecimal.
+/// Returns the name of a request: `c3.7` is the seventh request of client 3. Real clients use random IDs,
+/// which are shown in hexadecimal.
 pub(crate) fn request_name(request: RequestId) -> String {
     if request.0 >> 96 != 0 {
         return format!("{:032x}", request.0);
@@ -98,7 +99,8 @@ pub(crate) fn version(version: &Version, truth: &Truth) -> String {
     if version.value == Value::Tombstone { format!("delete {write}") } else { write }
 }
 
-/// Describes a value. A workload's value is the write ID followed by numbers, and is shown as those numbers. A real client's value is shown as text if it is a short string.
+/// Describes a value. A workload's value is the write ID followed by numbers, and is shown as those numbers.
+/// A real client's value is shown as text if it is a short string.
 pub(crate) fn value(value: &Value, truth: &Truth) -> String {
     let bytes = match value {
         Value::Data(bytes) => bytes,
@@ -113,7 +115,8 @@ pub(crate) fn value(value: &Value, truth: &Truth) -> String {
     format!("{{{}}}", join(numbers.take_while(|number| *number > 0), " "))
 }
 
-/// Returns a short UTF-8 value as a quoted string, without the control characters that client APIs add. Returns `None` for any other value.
+/// Returns a short UTF-8 value as a quoted string, without the control characters that client APIs add.
+/// Returns `None` for any other value.
 pub fn text_of(bytes: &[u8]) -> Option<String> {
     const TEXT_BYTES_MAX: usize = 80;
     let text = std::str::from_utf8(bytes).ok().filter(|text| text.len() <= TEXT_BYTES_MAX)?;

@@ -1,4 +1,5 @@
-//! The contents of messages, updates and events as typed fields. The rules in `cause` read them, and traces export them as JSON.
+//! The contents of messages, updates and events as typed fields. The rules in `cause` read them, and traces
+//! export them as JSON.
 
 mod json;
 

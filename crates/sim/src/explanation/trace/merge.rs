@@ -1,6 +1,7 @@
 //! Merging the separate recordings of real nodes into one.
 //!
-//! The network between the nodes is not recorded, so sent and received messages are matched by their contents. The nodes' clocks are then adjusted so that no message is received before it was sent.
+//! The network between the nodes is not recorded, so sent and received messages are matched by their
+//! contents. The nodes' clocks are then adjusted so that no message is received before it was sent.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::Hash;
@@ -35,7 +36,8 @@ pub struct TraceFilter {
     pub steps_max: usize,
 }
 
-/// Collects the recorded inputs and outputs of real nodes, one node at a time. Each node's times are on its own clock.
+/// Collects the recorded inputs and outputs of real nodes, one node at a time. Each node's times are on its
+/// own clock.
 ///
 /// A node without a recording also gets a lane if another node exchanges messages with it.
 #[derive(Debug, Default)]
@@ -74,7 +76,8 @@ pub struct MergedTrace {
     pub recording: Recording,
     /// The correction added to each node's times, in nanoseconds.
     pub offsets_ns: Vec<u64>,
-    /// Whether some messages still arrive before they were sent. No constant correction can fix a clock that jumped.
+    /// Whether some messages still arrive before they were sent. No constant correction can fix a clock that
+    /// jumped.
     pub is_contradictory: bool,
     /// The number of earlier steps omitted because of [`TraceFilter::steps_max`].
     pub left_out: u64,
@@ -110,7 +113,8 @@ impl TraceMerger {
         *self.nodes.entry(node).or_insert(next)
     }
 
-    /// Returns whether a step at `at_ns` may be shown, or may be needed to describe a step up to `before_ns` later.
+    /// Returns whether a step at `at_ns` may be shown, or may be needed to describe a step up to `before_ns`
+    /// later.
     pub fn may_show(&self, at_ns: u64, before_ns: u64) -> bool {
         (self.filter.from_ns.saturating_sub(before_ns)..=self.filter.until_ns).contains(&at_ns)
     }
@@ -287,8 +291,8 @@ impl TraceMerger {
         let end_ns = steps.last().map_or(0, |step| step.at_ns);
         let at_of = |node: u32, at: u64| at + shift(Lane::Node(node));
         for trace in &mut self.requests {
-            // The node may have responded after its recording ended, or the response cannot be reconstructed because
-            // the inputs were only read.
+            // The node may have responded after its recording ended, or the response cannot be reconstructed
+            // because the inputs were only read.
             if trace.ended_ns().is_none() {
                 trace.attempts.clear();
             }
@@ -325,7 +329,8 @@ impl TraceMerger {
         MergedTrace { recording, offsets_ns, is_contradictory, left_out: left_out as u64 }
     }
 
-    /// Returns the pairs of sent and received messages, by index, whose fingerprint was sent and received only once.
+    /// Returns the pairs of sent and received messages, by index, whose fingerprint was sent and received
+    /// only once.
     fn unique_pairs(&self) -> Vec<(usize, usize)> {
         let once = |list: &[(u64, MessageTrace)]| {
             let mut indexes: BTreeMap<u64, Option<usize>> = BTreeMap::new();
@@ -340,9 +345,11 @@ impl TraceMerger {
         sent.into_iter().filter_map(pair).collect()
     }
 
-    /// Returns the smallest clock corrections with which no message is received before it was sent. If there is no solution, returns all zeros and `true`.
+    /// Returns the smallest clock corrections with which no message is received before it was sent. If there
+    /// is no solution, returns all zeros and `true`.
     fn offsets(&self, pairs: &[(usize, usize)]) -> (Vec<u64>, bool) {
-        // Find the shortest transit time between each pair of nodes, according to their clocks. It can be negative.
+        // Find the shortest transit time between each pair of nodes, according to their clocks. It can be
+        // negative.
         let mut shortest: BTreeMap<(u32, u32), i128> = BTreeMap::new();
         for &(sent, received) in pairs {
             let (message, MessageOutcome::Heard(at)) =
@@ -375,7 +382,8 @@ impl TraceMerger {
 
     /// Sets the arrival time of each sent message.
     ///
-    /// If several sent messages have the same fingerprint, a received message is matched with the last one sent before it. A received message without a match is added as if it had been sent when it arrived.
+    /// If several sent messages have the same fingerprint, a received message is matched with the last one
+    /// sent before it. A received message without a match is added as if it had been sent when it arrived.
     fn match_messages(&mut self, pairs: &[(usize, usize)]) {
         let matched: BTreeSet<usize> = pairs.iter().map(|(_, received)| *received).collect();
         for &(sent, received) in pairs {
@@ -412,7 +420,8 @@ impl TraceMerger {
         self.mark_lost_messages();
     }
 
-    /// Marks a message as lost if it did not arrive although its receiver's recording continues for more than a second after it was sent.
+    /// Marks a message as lost if it did not arrive although its receiver's recording continues for more than
+    /// a second after it was sent.
     fn mark_lost_messages(&mut self) {
         for (_, message) in &mut self.sent {
             let Lane::Node(to) = message.to else {
@@ -441,7 +450,8 @@ fn fingerprint(from: u32, to: u32, message: &Message) -> u64 {
     xxh3_64(bytes.as_slice()).max(1)
 }
 
-/// Returns a sample for each time at which a node reported its hints, with the last known counts of all nodes.
+/// Returns a sample for each time at which a node reported its hints, with the last known counts of all
+/// nodes.
 fn samples(
     mut hints: Vec<(u64, u32, u32)>,
     mut siblings: Vec<(u64, u32)>,

@@ -82,7 +82,8 @@ pub(crate) struct Issued {
 pub(crate) struct Replacement {
     pub old: WriteId,
     pub new: WriteId,
-    /// Whether the writer of the new version had read the old one, directly or through an intermediate version.
+    /// Whether the writer of the new version had read the old one, directly or through an intermediate
+    /// version.
     pub is_justified: bool,
     pub reason: Reason,
 }
@@ -175,7 +176,8 @@ impl RecordChange {
         let after = State::of(after, truth);
         let known = before.versions().chain(incoming.versions()).map(|(write, version)| (write, version.dot));
         let replacement = |(old, dot): (WriteId, Dot)| {
-            // A version that wins by timestamp adds the loser to its causal history, so only the history that it arrived with counts.
+            // A version that wins by timestamp adds the loser to its causal history, so only the history that
+            // it arrived with counts.
             let had_covered = |(write, version): &(WriteId, &Version)| match issued
                 .as_ref()
                 .filter(|issued| issued.write == *write)

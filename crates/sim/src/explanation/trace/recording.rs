@@ -24,7 +24,8 @@ pub struct Recording {
     /// Ordered by time.
     pub(crate) steps: Vec<Step>,
     pub(crate) messages: Vec<MessageTrace>,
-    /// The number of each message in the whole run, if that differs from its index. A duplicate has the number of its original.
+    /// The number of each message in the whole run, if that differs from its index. A duplicate has the
+    /// number of its original.
     pub(crate) message_numbers: Vec<usize>,
     pub(crate) requests: Vec<RequestTrace>,
     pub(crate) faults: Vec<FaultTrace>,
@@ -224,7 +225,8 @@ pub(crate) struct MessageTrace {
 }
 
 impl MessageTrace {
-    /// Returns a step of this message, such as its send or its arrival. `index` is the message's index in the recording.
+    /// Returns a step of this message, such as its send or its arrival. `index` is the message's index in the
+    /// recording.
     pub fn step(&self, index: usize, at_ns: u64, lane: Lane, what: StepKind) -> Step {
         let message = Some(index);
         let keys = self.keys.clone();
@@ -284,7 +286,8 @@ impl MessageKind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MessageOutcome {
-    /// In flight, with the arrival time if that is already known. It is not for a response to a client, for example.
+    /// In flight, with the arrival time if that is already known. It is not for a response to a client, for
+    /// example.
     UnderWay(Option<u64>),
     Lost,
     /// The message was received at this time.

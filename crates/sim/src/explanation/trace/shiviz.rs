@@ -1,4 +1,6 @@
-//! Export to the log format of ShiViz (<https://bestchai.bitbucket.io/shiviz/>). Each node and each client is a host, and each event carries its host's vector clock. Every event increments the host's own entry. A host that receives a message first merges the clock with which the message was sent.
+//! Export to the log format of ShiViz (<https://bestchai.bitbucket.io/shiviz/>). Each node and each client is
+//! a host, and each event carries its host's vector clock. Every event increments the host's own entry. A
+//! host that receives a message first merges the clock with which the message was sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -6,7 +8,8 @@ use std::io::{self, Write};
 use super::recording::{Lane, MessagePurpose, Recording, Step, StepKind};
 use crate::explanation::words::join;
 
-/// The regular expression that ShiViz needs to read the file. Enter it under "Log parsing regular expression".
+/// The regular expression that ShiViz needs to read the file. Enter it under "Log parsing regular
+/// expression".
 pub const SHIVIZ_PARSER: &str = r"(?<host>\S+) (?<clock>\{.*\})\n(?<time>\S+) s (?<event>.*)";
 
 type Clock = BTreeMap<Lane, u64>;
@@ -54,7 +57,9 @@ fn host(recording: &Recording, lane: Lane) -> String {
     recording.lane_name(lane).replace(is_special, "-")
 }
 
-/// Returns whether the file includes this step. A message that reaches a stopped node is not an event. Gossip, probes and Merkle trees would drown out everything else, so they are omitted from both the events and the clocks.
+/// Returns whether the file includes this step. A message that reaches a stopped node is not an event.
+/// Gossip, probes and Merkle trees would drown out everything else, so they are omitted from both the events
+/// and the clocks.
 fn is_shown(recording: &Recording, step: &Step) -> bool {
     let purpose = step.message.map(|index| recording.messages[index].purpose);
     let is_background = matches!(purpose, Some(MessagePurpose::Membership | MessagePurpose::Trees));

@@ -47,7 +47,8 @@ impl Oracle {
         }
     }
 
-    /// Checks the final states against the change logs. `undone` lists the periods whose writes an operator rolled back.
+    /// Checks the final states against the change logs. `undone` lists the periods whose writes an operator
+    /// rolled back.
     pub fn check_change_logs<'a>(
         &mut self,
         final_states: impl Iterator<Item = (&'a Key, &'a Siblings)>,
@@ -57,7 +58,8 @@ impl Oracle {
             let Some(log) = self.change_logs.get_mut(key) else { continue };
             self.findings.count(Promise::Merged, log.cases());
             for problem in log.check(state, undone) {
-                // Only a counter without a bucket type can lose its siblings through a change of bucket properties.
+                // Only a counter without a bucket type can lose its siblings through a change of bucket
+                // properties.
                 if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.period(key).is_some() {
                     self.findings.exempt(Exemption::OneValueBucket);
                 } else {

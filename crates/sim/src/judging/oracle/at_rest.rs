@@ -1,6 +1,7 @@
 //! The `AtRest` invariant: once a cluster has converged, its nodes stop changing data.
 //!
-//! From then on, nodes exchange only heartbeats and digests while the simulator reads every key again. No node may change a record, or send key or cluster state, except for work that ends within a time limit.
+//! From then on, nodes exchange only heartbeats and digests while the simulator reads every key again. No
+//! node may change a record, or send key or cluster state, except for work that ends within a time limit.
 
 use cartwheel_check::{Violation, ViolationKind};
 use cartwheel_core::id::NodeId;

@@ -1,4 +1,5 @@
-//! Part of `RingConverge`: no other ring shares its epoch with the ring of a cancel. Otherwise fingerprints would decide whether the cancel beats the next step of the ring change.
+//! Part of `RingConverge`: no other ring shares its epoch with the ring of a cancel. Otherwise fingerprints
+//! would decide whether the cancel beats the next step of the ring change.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,8 @@ impl CancelOracle {
         self.rings.insert(ring);
     }
 
-    /// Called when `node` changes its ring. Must not be called while there are rival rings for another reason.
+    /// Called when `node` changes its ring. Must not be called while there are rival rings for another
+    /// reason.
     pub fn on_ring_changed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         // Members do not wait for a removed node, so they can be any number of steps ahead of it.
         let has_removed = || {

@@ -2,9 +2,11 @@
 //!
 //! The log stores each update under its dot, and never merges values. At the end:
 //!
-//! - Whatever an acknowledged update added is present, unless a remove or delete had seen it, or it expired on some node.
+//! - Whatever an acknowledged update added is present, unless a remove or delete had seen it, or it expired
+//!   on some node.
 //! - It is absent if an acknowledged remove or delete had seen it, or if no live version was built on it.
-//! - A counter is removed actor by actor, so an increment that a remove had not seen may preserve its actor's earlier ones.
+//! - A counter is removed actor by actor, so an increment that a remove had not seen may preserve its actor's
+//!   earlier ones.
 //! - Likewise, one unseen update may preserve all of a grow-only value.
 
 mod paths;
@@ -40,7 +42,8 @@ struct LoggedWrite {
     seen_by_client: VersionVector,
     seen_by_coordinator: VersionVector,
     is_acked: bool,
-    /// Whether a fault destroyed all copies of the write, an operator rolled it back, or it is a plain value with an expiry.
+    /// Whether a fault destroyed all copies of the write, an operator rolled it back, or it is a plain value
+    /// with an expiry.
     may_be_void: bool,
 }
 
@@ -141,12 +144,13 @@ impl ChangeLog {
         };
         let sum_of = |path| shown.sums.get(path).copied().unwrap_or(0);
         problems.extend(self.increments.keys().filter_map(|path| expected.check_sum(path, sum_of(path))));
-        let is_back =
-            |version: &&Version| matches!(version.value, Value::DataType(_)) && !expected.may_show(&[], version.dot);
+        let is_back = |version: &&Version| {
+            matches!(version.value, Value::DataType(_)) && !expected.may_show(&[], version.dot)
+        };
         let back = state.versions().iter().filter(is_back);
-        problems.extend(
-            back.map(|version| format!("has the version {}, which an acknowledged delete had seen", version.dot)),
-        );
+        problems.extend(back.map(|version| {
+            format!("has the version {}, which an acknowledged delete had seen", version.dot)
+        }));
         problems
     }
 }
@@ -176,7 +180,8 @@ impl<'a> Expected<'a> {
             for (dot, witness) in all {
                 let seen = log.writes[dot].seen_by(*witness);
                 removes.seen_by_any.join(seen);
-                // A deferred remove is stored in the value, and is deleted with it. Deletes have the empty path, which sorts first, so they are all known by now.
+                // A deferred remove is stored in the value, and is deleted with it. Deletes have the empty
+                // path, which sorts first, so they are all known by now.
                 if expected.must_show(&[], *dot) {
                     removes.seen_by_lasting.join(seen);
                     removes.lasting.push((*dot, seen));
@@ -192,7 +197,8 @@ impl<'a> Expected<'a> {
     }
 
     fn may_be_gone(&self, path: &[Part], dot: Dot) -> bool {
-        self.log.expired.contains(dot) || self.removes_of(path).any(|removes| removes.seen_by_any.contains(dot))
+        self.log.expired.contains(dot)
+            || self.removes_of(path).any(|removes| removes.seen_by_any.contains(dot))
     }
 
     fn must_show(&self, path: &[Part], dot: Dot) -> bool {

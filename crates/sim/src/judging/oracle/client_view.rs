@@ -1,6 +1,8 @@
-//! Runs [`Answer::shown_to_client`] on each response with siblings, and checks that it hides nothing a client needs.
+//! Runs [`Answer::shown_to_client`] on each response with siblings, and checks that it hides nothing a client
+//! needs.
 //!
-//! The built-in clients receive all versions, because the checkers use them to identify writes. Applications get the same view as the clients of a real node.
+//! The built-in clients receive all versions, because the checkers use them to identify writes. Applications
+//! get the same view as the clients of a real node.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::datatype::{Kind, MergedValue};

@@ -24,7 +24,8 @@ pub(crate) struct ClusterSnapshot<'a> {
     /// The true time, which no node knows exactly.
     pub at_ns: u64,
     pub rings: &'a Rings,
-    /// The highest N in the run. Each ring gives a key only as many homes as its own N, even if the bucket asks for fewer.
+    /// The highest N in the run. Each ring gives a key only as many homes as its own N, even if the bucket
+    /// asks for fewer.
     pub n: u8,
     pub truth: &'a Truth,
     pub processes: &'a [Process],
@@ -92,7 +93,8 @@ impl<'a> ClusterSnapshot<'a> {
         self.processes.iter().filter_map(Process::status)
     }
 
-    /// Returns the number of homes of `key` according to `node`: the cluster's N, unless the bucket has fewer.
+    /// Returns the number of homes of `key` according to `node`: the cluster's N, unless the bucket has
+    /// fewer.
     pub fn replicas(&self, node: NodeId, key: &Key) -> u8 {
         let Some(status) = self.status(node) else { return self.n };
         let cluster = status.cluster();
@@ -130,7 +132,8 @@ impl<'a> ClusterSnapshot<'a> {
         Some(&self.status(node)?.cluster().ring)
     }
 
-    /// Returns everything that the clients of the writes in `state` had seen, except the writes in `state` themselves.
+    /// Returns everything that the clients of the writes in `state` had seen, except the writes in `state`
+    /// themselves.
     pub fn superseded_by(&self, state: &Siblings) -> WriteSet {
         let mut superseded = self.truth.known_in(state);
         let places = self.truth.of_siblings(state).filter_map(|write| self.truth.place(write));

@@ -1,4 +1,5 @@
-//! The `CodecTruth` invariant: messages, records, cluster states and contexts survive a round trip through a real node's encoding.
+//! The `CodecTruth` invariant: messages, records, cluster states and contexts survive a round trip through a
+//! real node's encoding.
 //!
 //! Encoding all of them would double the cost of a run, so the oracle samples each kind.
 
@@ -76,7 +77,8 @@ impl CodecOracle {
         }
     }
 
-    /// Checks both context formats, because few contexts in a run are long enough for a real node to pack them.
+    /// Checks both context formats, because few contexts in a run are long enough for a real node to pack
+    /// them.
     pub fn on_context(&mut self, origin: Origin, context: &Context, findings: &mut Findings) {
         if is_sample(&mut self.contexts) {
             for bytes in [wire::encode_context(context), wire::encode_packed_context(context)] {
@@ -131,10 +133,7 @@ mod tests {
             check(origin, "a number", &Some(7), decoded, &mut findings);
         }
         let [changed, unreadable] = findings.examples(Promise::CodecTruth) else { panic!("{findings:?}") };
-        assert_eq!(
-            changed,
-            "a number of n2 at 0.000 s has `Some(7)` before encoding, and `None` afterwards"
-        );
+        assert_eq!(changed, "a number of n2 at 0.000 s has `Some(7)` before encoding, and `None` afterwards");
         assert!(unreadable.contains("cannot be decoded"), "{unreadable}");
     }
 }

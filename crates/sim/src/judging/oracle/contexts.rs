@@ -1,8 +1,12 @@
-//! The `ContextTruth` invariant: a context covers the versions in its response, what they superseded, and nothing more.
+//! The `ContextTruth` invariant: a context covers the versions in its response, what they superseded, and
+//! nothing more.
 //!
-//! If a context covered any other write, the client's next put would replace a version that the client never saw. The oracle has the ground truth: which write each dot identifies, and what each write's client had seen.
+//! If a context covered any other write, the client's next put would replace a version that the client never
+//! saw. The oracle has the ground truth: which write each dot identifies, and what each write's client had
+//! seen.
 //!
-//! A tombstone is *spent* once it has expired or has a retention timestamp. Any write may replace it, and contexts then cover it and whatever it had replaced.
+//! A tombstone is *spent* once it has expired or has a retention timestamp. Any write may replace it, and
+//! contexts then cover it and whatever it had replaced.
 
 use std::collections::BTreeMap;
 
@@ -39,7 +43,8 @@ impl ContextOracle {
         self.stamped.get_or_insert_with(key.clone(), WriteSet::default).join(&truth.known_in(tombstones));
     }
 
-    /// Called when a coordinator turns `before` into `after`. Returns the spent tombstones that this replaced although the client had not read them, and everything they superseded.
+    /// Called when a coordinator turns `before` into `after`. Returns the spent tombstones that this replaced
+    /// although the client had not read them, and everything they superseded.
     pub fn on_replaced(
         &mut self,
         truth: &Truth,
@@ -52,8 +57,9 @@ impl ContextOracle {
             .versions()
             .iter()
             .filter(|version| version.value == Value::Tombstone && !after.versions().contains(version));
-        let spent =
-            gone.filter_map(|version| truth.of_version(version).filter(|write| version.has_expired() || is_stamped(*write)));
+        let spent = gone.filter_map(|version| {
+            truth.of_version(version).filter(|write| version.has_expired() || is_stamped(*write))
+        });
         let mut unread = spent.filter(|write| !truth.is_among(*write, &truth.known_in(after))).peekable();
         unread.peek()?;
         let spent = truth.known_to(unread);
@@ -115,7 +121,8 @@ impl ContextOracle {
         }
     }
 
-    /// Finds a write that the context covers, although the response contains neither it nor a version that superseded it.
+    /// Finds a write that the context covers, although the response contains neither it nor a version that
+    /// superseded it.
     fn find_unknown_write(&self, truth: &Truth, key: &Key, answer: &Answer) -> Option<(Dot, WriteId)> {
         let writes = self.writes.get(key)?;
         let mut known = truth.known_in(&answer.siblings);
@@ -136,7 +143,8 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{TestHistory, dot, key, siblings, version};
 
-    /// Checks a response that contains the second of three writes, and whose context covers `seen`. The second write superseded the first.
+    /// Checks a response that contains the second of three writes, and whose context covers `seen`. The
+    /// second write superseded the first.
     fn check_context(seen: &[Dot]) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);

@@ -1,6 +1,8 @@
 //! The `Merged` invariant: at the end of a run, a data type's value matches the updates that clients made.
 //!
-//! All homes of a key must then hold the same value. In a scenario without repair they may differ, so the oracle merges their values. The result is checked against the [specification](cartwheel_spec), based on what each client and coordinator had seen.
+//! All homes of a key must then hold the same value. In a scenario without repair they may differ, so the
+//! oracle merges their values. The result is checked against the [specification](cartwheel_spec), based on
+//! what each client and coordinator had seen.
 
 mod forgetting;
 mod history;
@@ -42,7 +44,8 @@ pub struct DataTypeOracle {
     pub lineage: Option<Lineage>,
     /// The updates that may have expired. Filled in at the end of the run.
     pub expired: BTreeSet<RequestId>,
-    /// The increments that the specification allows to count again, listed once per extra count. Filled in at the end of the run.
+    /// The increments that the specification allows to count again, listed once per extra count. Filled in at
+    /// the end of the run.
     pub recounted: Vec<RequestId>,
 }
 
@@ -168,7 +171,8 @@ impl DataTypeOracle {
         self.recounted.extend(recounted);
     }
 
-    /// Returns the history of the executions of `changes` that satisfy `counts`, and those executions in the same order.
+    /// Returns the history of the executions of `changes` that satisfy `counts`, and those executions in the
+    /// same order.
     fn history<'a, 'b: 'a>(
         &'a self,
         changes: impl Iterator<Item = &'b Change>,

@@ -1,6 +1,8 @@
-//! The `Deadline` invariant: no node starts a write after its deadline, or gives a coordinator more time than is left.
+//! The `Deadline` invariant: no node starts a write after its deadline, or gives a coordinator more time than
+//! is left.
 //!
-//! By then, the client may have retried the write and overwritten it. Each node measures the time on its own monotonic clock, from when the request or the offer to coordinate arrived.
+//! By then, the client may have retried the write and overwritten it. Each node measures the time on its own
+//! monotonic clock, from when the request or the offer to coordinate arrived.
 
 use std::time::Duration;
 

@@ -1,7 +1,9 @@
 //! Two invariants about dots:
 //!
 //! - `DotUnique`: no dot is issued twice.
-//! - `ClockMonotone`: an actor's counter for a key starts at 1, and each write in any of its lanes (derived actors) increments it, or raises it to the time of an assignment. The actor must belong to the node, to its store, and to a boot since the store's last unclean shutdown.
+//! - `ClockMonotone`: an actor's counter for a key starts at 1, and each write in any of its lanes (derived
+//!   actors) increments it, or raises it to the time of an assignment. The actor must belong to the node, to
+//!   its store, and to a boot since the store's last unclean shutdown.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +40,8 @@ pub struct DotOracle {
     starts: BTreeMap<NodeIndex, NodeStart>,
     issued: Lookup<(Key, Dot), (RequestId, u64)>,
     last: Lookup<(Key, Actor), u64>,
-    /// Whether to skip checking that an actor belongs to its node. Some planted bugs break that rule, and other checks must detect them.
+    /// Whether to skip checking that an actor belongs to its node. Some planted bugs break that rule, and
+    /// other checks must detect them.
     ignores_owners: bool,
 }
 
@@ -78,9 +81,7 @@ impl DotOracle {
                 .detail(format!("that actor's counter was at {before}"));
             findings.add(Promise::ClockMonotone, facts, || {
                 let at = seconds(at_ns);
-                format!(
-                    "{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}"
-                )
+                format!("{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}")
             });
         }
         let Actor { node: owner, store, boot, .. } = dot.actor;
@@ -137,7 +138,9 @@ mod tests {
     fn counting_by_one_is_allowed() {
         let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 2), 2), (dot(1, 3), 3)]);
         assert!(
-            [Promise::DotUnique, Promise::ClockMonotone].iter().all(|promise| findings.examples(*promise).is_empty())
+            [Promise::DotUnique, Promise::ClockMonotone]
+                .iter()
+                .all(|promise| findings.examples(*promise).is_empty())
         );
     }
 

@@ -1,6 +1,7 @@
 //! The `DurableAck` invariant: a node acknowledges a state only if it would survive a crash at that moment.
 //!
-//! The copy may later be gone for three reasons: a fault destroyed it, the node dropped it because a home has it, or it was a tombstone that was reaped.
+//! The copy may later be gone for three reasons: a fault destroyed it, the node dropped it because a home has
+//! it, or it was a tombstone that was reaped.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
@@ -14,7 +15,8 @@ use super::{ClusterSnapshot, Findings, Promise, join, seconds};
 use crate::simulator::workload::Truth;
 pub(super) use crate::simulator::workload::changes::has_seen;
 
-/// Returns whether `held` contains or supersedes every version of `state`. A version supersedes those in its causal history and in its data type's clock. Causal histories are pruned, so the ground truth counts too.
+/// Returns whether `held` contains or supersedes every version of `state`. A version supersedes those in its
+/// causal history and in its data type's clock. Causal histories are pruned, so the ground truth counts too.
 pub fn covers(truth: &Truth, held: &Siblings, state: &Siblings) -> bool {
     let has = |dot| has_seen(held, dot);
     let knows =
@@ -34,7 +36,8 @@ pub struct Claim<'a> {
 }
 
 impl Claim<'_> {
-    /// Returns whether the node holds the state durably, lost it to a fault, or dropped it while a home holds it.
+    /// Returns whether the node holds the state durably, lost it to a fault, or dropped it while a home holds
+    /// it.
     pub fn holds(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses) -> bool {
         let Self { node, key, state, since_ns } = *self;
         let state = &losses.without_spent(snapshot.truth, key, state);

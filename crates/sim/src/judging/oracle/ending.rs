@@ -30,8 +30,9 @@ impl Oracle {
         let existing = NodeIndex::all(snapshot.processes.len())
             .zip(snapshot.processes)
             .filter(|(_, process)| process.exists);
-        let lost_ns = existing
-            .map(|(node, process)| self.known.losses.disk_lost_ns(node.id()).filter(|_| process.node.is_none()));
+        let lost_ns = existing.map(|(node, process)| {
+            self.known.losses.disk_lost_ns(node.id()).filter(|_| process.node.is_none())
+        });
         // All nodes are down, and got stale or empty disks at the same moment.
         if let [Some(_)] = Vec::from_iter(BTreeSet::from_iter(lost_ns))[..] {
             self.known.reaped_tombstones.on_rollback();
@@ -51,7 +52,8 @@ impl Oracle {
                 kept.join(&self.known.reaped_tombstones.shown_by(snapshot.truth, key, held));
             }
             let missing = acked.without(&kept).filter_map(|place| snapshot.truth.write_at(example, place));
-            // The fault is not to blame for a write that a node had already dropped, unless it destroyed the winner in a single-value bucket.
+            // The fault is not to blame for a write that a node had already dropped, unless it destroyed the
+            // winner in a single-value bucket.
             let has_one_value = self.findings.one_value.period(key).is_some();
             let is_gone = |(winner, _)| has_one_value && !snapshot.truth.is_among(winner, &kept);
             self.destroyed
@@ -59,7 +61,8 @@ impl Oracle {
         }
     }
 
-    /// Called when `node` continues with a stale disk. What was reaped in the meantime may reappear from it, but nothing else.
+    /// Called when `node` continues with a stale disk. What was reaped in the meantime may reappear from it,
+    /// but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         let has_one_home = snapshot.statuses().any(|status| status.cluster().homes_per_get() == 1);
         if has_one_home || self.known.losses.may_have_last_copy(node) {
@@ -70,13 +73,15 @@ impl Oracle {
         }
     }
 
-    /// Called when all nodes are restored from backups. If `node`'s backup was taken from a stale disk, the backups are from different moments, and no node can know what was reaped in between.
+    /// Called when all nodes are restored from backups. If `node`'s backup was taken from a stale disk, the
+    /// backups are from different moments, and no node can know what was reaped in between.
     pub fn on_backup_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.in_doubt.insert(node.id());
         self.excuse_reaped_writes(snapshot, node.id(), |_, _| true);
     }
 
-    /// Called when `node` detects that its disk is stale. It still hands on its own writes from the boots recorded on the disk, although some may predate the snapshot, and all writes to buckets with one home.
+    /// Called when `node` detects that its disk is stale. It still hands on its own writes from the boots
+    /// recorded on the disk, although some may predate the snapshot, and all writes to buckets with one home.
     pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.outdated_disks.contains(&node) {
             self.node_outages.on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
@@ -130,7 +135,9 @@ impl Oracle {
         }
     }
 
-    /// Returns `history` with corrected outcomes. A delete of unknown outcome that no node executed becomes `Refused`, since the checker would otherwise assume that it was applied and its tombstone reaped. Writes that an operator has `undone` become `Unknown`.
+    /// Returns `history` with corrected outcomes. A delete of unknown outcome that no node executed becomes
+    /// `Refused`, since the checker would otherwise assume that it was applied and its tombstone reaped.
+    /// Writes that an operator has `undone` become `Unknown`.
     pub fn with_known_outcomes(&self, history: &History, undone: &BTreeSet<WriteId>) -> History {
         let mut known = History::default();
         for write in history.writes() {
@@ -193,7 +200,8 @@ impl Oracle {
         self.add_verdict(history, copies, verdict);
     }
 
-    /// Adds the violations in `verdict`. It has only messages for these invariants, so the details are looked up again, in the same order.
+    /// Adds the violations in `verdict`. It has only messages for these invariants, so the details are looked
+    /// up again, in the same order.
     fn add_verdict(&mut self, history: &History, copies: &Copies, verdict: &Verdict) {
         let of_write = |kind, write| {
             let mut facts = Violation::of(kind).write(write);

@@ -73,7 +73,8 @@ impl Fixture {
         disk.log.sync(false).unwrap();
     }
 
-    /// Returns the exemption used when the third home is missing the write, which was acknowledged at second 20.
+    /// Returns the exemption used when the third home is missing the write, which was acknowledged at
+    /// second 20.
     fn excuse_of_missing_hint(mut self) -> Option<Exemption> {
         (0..2).for_each(|place| self.store(place, None));
         let coordinator = self.nodes[0];
@@ -86,7 +87,8 @@ impl Fixture {
         self.excuse(Promise::HintsSuffice)
     }
 
-    /// Returns the exemption used when a get misses the write, although all homes acknowledged it before `events`.
+    /// Returns the exemption used when a get misses the write, although all homes acknowledged it before
+    /// `events`.
     fn excuse_of_stale_get(mut self, events: impl FnOnce(&mut Self)) -> Option<Exemption> {
         let homes = self.nodes[..3].to_vec();
         let write = self.write;
@@ -196,7 +198,8 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
 fn a_restored_disk_with_the_latest_ring_is_no_rival() {
     let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
         Fixture::new().excuse_of_stale_get(|fixture| {
-            fixture.at(20, |oracle, now| oracle.overlap.on_ring_changed(now, NodeId(1), &mut oracle.findings));
+            fixture
+                .at(20, |oracle, now| oracle.overlap.on_ring_changed(now, NodeId(1), &mut oracle.findings));
             fixture.oracle.overlap.on_disk_restored(saved(&fixture.ring));
         })
     };

@@ -1,6 +1,9 @@
-//! The `Expires` invariant: a value disappears when its time to live is up, no earlier or later than clock errors explain, and stays gone.
+//! The `Expires` invariant: a value disappears when its time to live is up, no earlier or later than clock
+//! errors explain, and stays gone.
 //!
-//! One node sets the expiry time, and another may decide that it has passed. Each may be as wrong as the majority of the clocks it could read. A minority of wrong clocks excuses nothing while a node can read the others. A node that has not read a majority has no excuse for creating a tombstone.
+//! One node sets the expiry time, and another may decide that it has passed. Each may be as wrong as the
+//! majority of the clocks it could read. A minority of wrong clocks excuses nothing while a node can read the
+//! others. A node that has not read a majority has no excuse for creating a tombstone.
 
 mod clock_errors;
 mod requested_ttls;
@@ -32,7 +35,8 @@ pub struct ExpiryOracle {
     bucket_ttl: Option<u32>,
     /// Present only in application runs.
     requested_ttls: Option<RequestedTtls>,
-    /// Bounds on the clock error of all writes so far. The next two fields are the same for listings and tombstones.
+    /// Bounds on the clock error of all writes so far. The next two fields are the same for listings and
+    /// tombstones.
     of_writes: Option<Leads>,
     of_listings: Option<Leads>,
     of_tombstones: Option<Leads>,
@@ -108,7 +112,8 @@ fn gap_ns(behind: Option<Leads>, ahead: Option<Leads>) -> u64 {
     (u64::try_from(gap_us).unwrap_or(0) + 1) * 1_000
 }
 
-/// Returns an update from `before` that `version` contains, although the data type had expired by the time `passed`.
+/// Returns an update from `before` that `version` contains, although the data type had expired by the time
+/// `passed`.
 fn revived_change(before: &Siblings, version: &Version, passed: WallTime) -> Option<Dot> {
     let Value::DataType(value) = &version.value else { return None };
     let held = || {
@@ -124,7 +129,8 @@ impl ExpiryOracle {
         Self { bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl), ..Self::default() }
     }
 
-    /// Switches to application mode. The checks are expensive, so they start only with the first time to live.
+    /// Switches to application mode. The checks are expensive, so they start only with the first time to
+    /// live.
     pub fn serve_application(&mut self) {
         self.bucket_ttl = None;
         self.requested_ttls = Some(RequestedTtls::default());
@@ -192,7 +198,8 @@ impl ExpiryOracle {
         }
     }
 
-    /// Checks that a coordinator that updated a data type from `before` to `version` did not carry over an expired value.
+    /// Checks that a coordinator that updated a data type from `before` to `version` did not carry over an
+    /// expired value.
     pub fn on_changed(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,

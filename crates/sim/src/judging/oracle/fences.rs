@@ -1,6 +1,8 @@
-//! Part of `DurableAck`: once a node has agreed to reap a key, it stores no write to that key with a lower fence, even after a restart.
+//! Part of `DurableAck`: once a node has agreed to reap a key, it stores no write to that key with a lower
+//! fence, even after a restart.
 //!
-//! Such a write resurrects a deleted value only if it is very late, so the oracle does not wait for that to happen.
+//! Such a write resurrects a deleted value only if it is very late, so the oracle does not wait for that to
+//! happen.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
@@ -47,7 +49,8 @@ impl FenceOracle {
         self.barred_write = higher.map(|(_, agreed)| (fence, *agreed));
     }
 
-    /// Called when `node` merges a state into its record of `key`. A node `may_have_forgotten` if it lost its disk or its saved state.
+    /// Called when `node` merges a state into its record of `key`. A node `may_have_forgotten` if it lost its
+    /// disk or its saved state.
     pub fn on_merge(
         &self,
         at_ns: u64,

@@ -7,7 +7,8 @@ use super::{Oracle, Promise};
 use crate::simulator::workload::{Obsolete, Truth};
 
 impl Oracle {
-    /// Forgets what is obsolete, which `truth` has already done. `is_old` returns whether all nodes have finished with a request.
+    /// Forgets what is obsolete, which `truth` has already done. `is_old` returns whether all nodes have
+    /// finished with a request.
     pub fn forget(
         &mut self,
         truth: &Truth,

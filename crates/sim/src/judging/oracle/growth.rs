@@ -1,4 +1,5 @@
-//! The `Bounded` invariant: a key's metadata grows only with node restarts, however often the key is written, deleted, expired or retried.
+//! The `Bounded` invariant: a key's metadata grows only with node restarts, however often the key is written,
+//! deleted, expired or retried.
 //!
 //! - A node gives a key a new actor only after a restart, or after it had no record of the key.
 //! - A causal history remembers a limited number of retries.
@@ -76,7 +77,8 @@ impl GrowthOracle {
 
         let version = change.siblings.versions().iter().find(|version| version.dot == dot);
         let retries = version.map_or(0, |version| version.past.attempt_entries().len());
-        // If there is a hidden version, a write inherits the causal histories of those it replaces, and only the next write prunes them.
+        // If there is a hidden version, a write inherits the causal histories of those it replaces, and only
+        // the next write prunes them.
         let has_hidden = matches!(update, Update::Coordinate { policy: Policy::OneValue, .. })
             && change.siblings.versions().len() > 1;
         let retries_max = self.retries_max * if has_hidden { 2 } else { 1 };
@@ -99,7 +101,8 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{dot, key};
 
-    /// Has a node write twice. `between` modifies its record in between, and returns the boot count for the second write.
+    /// Has a node write twice. `between` modifies its record in between, and returns the boot count for the
+    /// second write.
     fn violations(between: fn(&mut Record) -> u64) -> usize {
         let mut oracle = GrowthOracle::default();
         let mut findings = Findings::default();

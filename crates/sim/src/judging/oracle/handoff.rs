@@ -2,13 +2,15 @@
 //!
 //! Data can leave a disk in three ways:
 //!
-//! - *Handoff* drops a record from a node that is not one of its homes. At that moment, every home must durably hold a state that covers the record. The homes may be those of any ring version in use.
+//! - *Handoff* drops a record from a node that is not one of its homes. At that moment, every home must
+//!   durably hold a state that covers the record. The homes may be those of any ring version in use.
 //! - *Hint delivery* deletes a hint. At that moment, the home must durably hold the hinted state.
 //! - *Reaping* drops a tombstone from a home. At that moment, no disk may hold anything it superseded.
 //!
 //! The last durable copy of an acknowledged write must never be dropped, except by reaping a tombstone.
 //!
-//! A home may lose a copy to a fault after acknowledging it. The node that then drops its own copy is not to blame, even if that was the last one.
+//! A home may lose a copy to a fault after acknowledging it. The node that then drops its own copy is not to
+//! blame, even if that was the last one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +41,8 @@ pub struct Removal<'a> {
     pub key: &'a Key,
     /// The state of the record before the removal.
     pub state: &'a Siblings,
-    /// The earliest time at which the node may have requested the removal. Earlier than now if its disk stalled.
+    /// The earliest time at which the node may have requested the removal. Earlier than now if its disk
+    /// stalled.
     pub requested_ns: u64,
 }
 
@@ -94,7 +97,8 @@ impl HandoffOracle {
         }
     }
 
-    /// Checks that a home may drop a tombstone. A stale disk counts only once its node is serving as a member and has the home's fence, because until then the node can still detect that the disk is stale.
+    /// Checks that a home may drop a tombstone. A stale disk counts only once its node is serving as a member
+    /// and has the home's fence, because until then the node can still detect that the disk is stale.
     pub fn on_reaped(
         snapshot: &ClusterSnapshot<'_>,
         removal: Removal<'_>,
@@ -104,14 +108,16 @@ impl HandoffOracle {
     ) {
         findings.count(Promise::HandoffSafe, 1);
         let superseded = snapshot.superseded_by(removal.state);
-        let has_left = |holder| snapshot.status(removal.node).is_some_and(|status| status.cluster().is_gone(holder));
+        let has_left =
+            |holder| snapshot.status(removal.node).is_some_and(|status| status.cluster().is_gone(holder));
         let fence = |holder| snapshot.status(holder).map(|status| status.cluster().fence);
         let serves = |holder| {
             snapshot.status(holder).is_some_and(|status| status.serves())
                 && !has_left(holder)
                 && fence(holder) >= fence(removal.node)
         };
-        let counts = |holder: NodeId| holder != removal.node && (!outdated_disks.contains(&holder) || serves(holder));
+        let counts =
+            |holder: NodeId| holder != removal.node && (!outdated_disks.contains(&holder) || serves(holder));
         for (holder, held) in snapshot.copies(removal.key).filter(|(holder, _)| counts(*holder)) {
             let is_older =
                 |write: &WriteId| snapshot.truth.is_among(*write, &superseded) && !may_return(*write);
@@ -134,7 +140,8 @@ impl HandoffOracle {
         let Some((_, acked)) = self.acked.get(removal.key) else { return };
         let mut kept = WriteSet::default();
         for process in snapshot.processes.iter().filter(|process| process.exists) {
-            // A dropped record stays durable until the drop is synced, so only disks that still return the record count.
+            // A dropped record stays durable until the drop is synced, so only disks that still return the
+            // record count.
             if !process.disk.read(removal.key).is_empty() {
                 kept.join(&snapshot.truth.known_in(process.disk.durable(removal.key)));
             }
@@ -151,13 +158,15 @@ impl HandoffOracle {
     }
 }
 
-/// Returns a home that is missing the record, unless all homes of some ring version hold it. `homes` is grouped by ring version.
+/// Returns a home that is missing the record, unless all homes of some ring version hold it. `homes` is
+/// grouped by ring version.
 fn find_missing_home(homes: &[Vec<NodeId>], holds: impl Fn(NodeId) -> bool) -> Option<NodeId> {
     let missing = |homes: &Vec<NodeId>| homes.iter().copied().find(|home| !holds(*home));
     if homes.iter().any(|homes| missing(homes).is_none()) { None } else { homes.last().and_then(missing) }
 }
 
-/// Finds a write in `state` that no other disk has, and that is acknowledged or has seen an acknowledged write.
+/// Finds a write in `state` that no other disk has, and that is acknowledged or has seen an acknowledged
+/// write.
 fn find_last_copy(truth: &Truth, state: &Siblings, acked: &WriteSet, kept: &WriteSet) -> Option<WriteId> {
     truth.of_siblings(state).find(|write| {
         let known = truth.known_to([*write].into_iter());

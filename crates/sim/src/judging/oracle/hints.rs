@@ -1,6 +1,8 @@
 //! The `HintLive` invariant: a hint is delivered in time if its home is up and reachable in both directions.
 //!
-//! The oracle inspects all disks periodically. A hint is deliverable while both its holder and its home are up, their disks work, and no fault affects the links between them. The oracle reports a hint that stays deliverable for longer than the limit. The timer restarts when the key's state changes.
+//! The oracle inspects all disks periodically. A hint is deliverable while both its holder and its home are
+//! up, their disks work, and no fault affects the links between them. The oracle reports a hint that stays
+//! deliverable for longer than the limit. The timer restarts when the key's state changes.
 
 use std::collections::BTreeMap;
 
@@ -22,12 +24,13 @@ pub struct DeliveryLimit {
     attempt_ns: u64,
     attempts: u64,
     page_ns: u64,
-    /// The time per record while background work is throttled to its minimum rate, or zero without throttling.
+    /// The time per record while background work is throttled to its minimum rate, or zero without
+    /// throttling.
     record_ns: u64,
 }
 
-/// While background work is throttled to its minimum rate, hint delivery shares that rate with anti-entropy and
-/// handoff, and a failed delivery uses it again. Each record may therefore take this many times as long.
+/// While background work is throttled to its minimum rate, hint delivery shares that rate with anti-entropy
+/// and handoff, and a failed delivery uses it again. Each record may therefore take this many times as long.
 const BACKGROUND_SHARE: u64 = 4;
 /// The number of records that anti-entropy and handoff may process before a delivery pass gets its turn.
 const BACKGROUND_QUEUE: u64 = 200;
@@ -35,9 +38,14 @@ const BACKGROUND_QUEUE: u64 = 200;
 impl DeliveryLimit {
     /// Derives the limit from the settings of `scenario`.
     ///
-    /// One attempt takes at most the sum of: a pass that gets no reply; the pause after it; and, because the home is then suspected, the pause until it is pinged and the pause until the next pass. An acknowledged page takes at most as long as a pass waits for replies.
+    /// One attempt takes at most the sum of: a pass that gets no reply; the pause after it; and, because the
+    /// home is then suspected, the pause until it is pinged and the pause until the next pass. An
+    /// acknowledged page takes at most as long as a pass waits for replies.
     ///
-    /// Without message loss, three attempts can fail: the pass that was already running, one that hits the tail of the latency distribution, and one that races with a write. With loss (one message in fifty, in each direction), nine failures in a row are less likely than one in 10^12. The limit also allows for clock drift.
+    /// Without message loss, three attempts can fail: the pass that was already running, one that hits the
+    /// tail of the latency distribution, and one that races with a write. With loss (one message in fifty, in
+    /// each direction), nine failures in a row are less likely than one in 10^12. The limit also allows for
+    /// clock drift.
     pub fn of(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let pause = cluster.hint_interval.ns();
@@ -50,7 +58,8 @@ impl DeliveryLimit {
         Self { attempt_ns, attempts, page_ns: drifted(wait), record_ns: drifted(record_ns) }
     }
 
-    /// Returns the time limit for all hints of a home. The node stores `keys` hints for it, and `all` hints in total.
+    /// Returns the time limit for all hints of a home. The node stores `keys` hints for it, and `all` hints
+    /// in total.
     pub fn ns(self, keys: usize, all: usize) -> u64 {
         self.attempts * self.attempt_ns
             + (keys as u64).div_ceil(PAGE_KEYS_MAX) * self.page_ns
@@ -141,7 +150,8 @@ let limit = seconds(limit_ns);
     }
 }
 
-/// Returns since when `holder` has been able to deliver hints to `home`: both nodes are serving, their disks work, and both links are fault-free. Returns `None` if it cannot deliver them now.
+/// Returns since when `holder` has been able to deliver hints to `home`: both nodes are serving, their disks
+/// work, and both links are fault-free. Returns `None` if it cannot deliver them now.
 fn deliverable_since(snapshot: &ClusterSnapshot<'_>, holder: NodeIndex, home: NodeIndex) -> Option<u64> {
     let member = |node: NodeIndex| {
         snapshot.processes.get(node.position()).filter(|process| process.takes_part(snapshot.at_ns))

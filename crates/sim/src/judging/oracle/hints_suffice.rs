@@ -1,8 +1,13 @@
-//! The `HintsSuffice` invariant: without anti-entropy, hints alone bring each acknowledged write to all homes.
+//! The `HintsSuffice` invariant: without anti-entropy, hints alone bring each acknowledged write to all
+//! homes.
 //!
-//! A put continues after its response, until each home has the write or another node durably stores a hint for it. Once all homes are up and no hint is left, every home must therefore hold the write or a later version.
+//! A put continues after its response, until each home has the write or another node durably stores a hint
+//! for it. Once all homes are up and no hint is left, every home must therefore hold the write or a later
+//! version.
 //!
-//! A write is exempt if its coordinator stopped, paused or had a failing disk before the put finished, or if a fault has since hit a home or a node that had stored it. A home is exempt if there was no room for its hint during the put.
+//! A write is exempt if its coordinator stopped, paused or had a failing disk before the put finished, or if
+//! a fault has since hit a home or a node that had stored it. A home is exempt if there was no room for its
+//! hint during the put.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,7 +25,8 @@ use crate::node_index::NodeIndex;
 
 #[derive(Debug, Default)]
 pub struct HintsSufficeOracle {
-    /// The longest a put may continue after its response, or `None` if the invariant does not apply to this run.
+    /// The longest a put may continue after its response, or `None` if the invariant does not apply to this
+    /// run.
     put_duration_max_ns: Option<u64>,
     /// The acknowledged puts that may still be running, oldest first.
     running: VecDeque<AckedPut>,
@@ -77,7 +83,8 @@ impl HintsSufficeOracle {
         }
     }
 
-    /// Drops the puts of forgotten writes. No disk holds those, so a home that missed one is also missing the later write that replaced it.
+    /// Drops the puts of forgotten writes. No disk holds those, so a home that missed one is also missing the
+    /// later write that replaced it.
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
         self.running.retain(|put| keep(&put.write));
         self.finished.retain(|(put, _)| keep(&put.write));
@@ -99,7 +106,8 @@ impl HintsSufficeOracle {
         }
     }
 
-    /// Finishes the puts acknowledged before `until_ns`. Homes must hold a write if its coordinator stayed healthy throughout.
+    /// Finishes the puts acknowledged before `until_ns`. Homes must hold a write if its coordinator stayed
+    /// healthy throughout.
     fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
         while let Some(mut put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
             let coordinator = &snapshot.processes[NodeIndex::from_id(put.coordinator).position()];

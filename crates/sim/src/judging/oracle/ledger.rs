@@ -1,6 +1,8 @@
-//! Checks the keys of the [ledger](crate::simulator::ledger) by their entries: written or imported entries stay, deleted ones stay deleted, and no counter counts an entry twice.
+//! Checks the keys of the [ledger](crate::simulator::ledger) by their entries: written or imported entries
+//! stay, deleted ones stay deleted, and no counter counts an entry twice.
 //!
-//! Reads can be stale, and failed writes can take effect late, so the oracle inspects the disks to tell whether two writes are concurrent.
+//! Reads can be stale, and failed writes can take effect late, so the oracle inspects the disks to tell
+//! whether two writes are concurrent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +46,8 @@ struct Account {
     imported: Entries,
     /// Whether a write of unknown outcome may still take effect. The fence of a reaping rules that out.
     is_in_doubt: bool,
-    /// The entries whose writes were retried. An attempt can still reach a node after the entry was deleted and reaped.
+    /// The entries whose writes were retried. An attempt can still reach a node after the entry was deleted
+    /// and reaped.
     repeated: Entries,
     is_pruned: bool,
     /// The context of the last write.
@@ -146,7 +149,9 @@ impl LedgerOracle {
         self.0.get_mut(key).into_iter().for_each(|account| _ = account.readers.insert(node));
     }
 
-    /// Called when `node` has applied `update`. If its copy had missed a delete, its counts survive along with a new increment, as does a grow-only value. However, a home with a pending hint must at least have tried to read the key first.
+    /// Called when `node` has applied `update`. If its copy had missed a delete, its counts survive along
+    /// with a new increment, as does a grow-only value. However, a home with a pending hint must at least
+    /// have tried to read the key first.
     pub fn on_update(
         &mut self,
         (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
@@ -160,7 +165,8 @@ impl LedgerOracle {
             account.on_merge(siblings);
         }
         let Some(write) = update.write() else { return };
-        let applied_again = account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
+        let applied_again =
+            account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
         if applied_again != 0 {
             findings.exempt(Exemption::RepeatedByClient);
             account.claims.absent &= !applied_again;
@@ -202,7 +208,8 @@ impl LedgerOracle {
         };
     }
 
-    /// Called when a fault destroys copies of the keys that satisfy `is_hit`, or replaces them with older ones.
+    /// Called when a fault destroys copies of the keys that satisfy `is_hit`, or replaces them with older
+    /// ones.
     pub fn on_copies_lost(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -224,7 +231,8 @@ impl LedgerOracle {
         }
     }
 
-    /// Called when `node` has to keep a stale disk. Its entries reappear if their tombstones have already been reaped.
+    /// Called when `node` has to keep a stale disk. Its entries reappear if their tombstones have already
+    /// been reaped.
     pub fn on_old_data_kept(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -276,7 +284,9 @@ impl LedgerOracle {
 }
 
 impl Account {
-    /// A tombstone that is no longer on any disk or in any message can still be held by a get, which then read-repairs the key with it. It is concurrent with the last write, and may win in a single-value bucket.
+    /// A tombstone that is no longer on any disk or in any message can still be held by a get, which then
+    /// read-repairs the key with it. It is concurrent with the last write, and may win in a single-value
+    /// bucket.
     fn on_merge(&mut self, incoming: &Siblings) {
         let is_unseen =
             |version: &Version| version.value == Value::Tombstone && !self.seen.contains(version.dot);

@@ -1,7 +1,9 @@
-//! The `LinksFlow` invariant. The checkers excuse a request whose messages were late or lost, so this oracle has to catch the delays and losses that a link causes itself:
+//! The `LinksFlow` invariant. The checkers excuse a request whose messages were late or lost, so this oracle
+//! has to catch the delays and losses that a link causes itself:
 //!
 //! - A small message is sent about as early as it would be if there were only small messages.
-//! - A queue drops no message for lack of space while it holds less than half its byte limit, not counting its largest value.
+//! - A queue drops no message for lack of space while it holds less than half its byte limit, not counting
+//!   its largest value.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::internal::{Message, QueuedValues};
@@ -13,7 +15,8 @@ use super::findings::found;
 use super::{Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 
-/// The bytes that a small message can cost on top of its encoding: its frame, a probe, a report and an acknowledgement.
+/// The bytes that a small message can cost on top of its encoding: its frame, a probe, a report and an
+/// acknowledgement.
 const OVERHEAD_BYTES: u64 = 64;
 /// The queueing delay that a link may always cause.
 const DELAY_NS: u64 = 50_000_000;
@@ -54,8 +57,7 @@ impl LinkOracle {
         }
         // A delta of a large set may or may not count as small.
         let is_delta = AmendmentWriter::amends(message);
-        let bytes =
-            if is_delta { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
+        let bytes = if is_delta { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
         if bytes > self.limits.small_bytes_max {
             return None;
         }

@@ -1,8 +1,15 @@
-//! The `ListingTruth` invariant. A successful listing returns each entry once and in order. It contains every key that all the key's homes have held durably since the listing started, and no key that no disk has held since then.
+//! The `ListingTruth` invariant. A successful listing returns each entry once and in order. It contains every
+//! key that all the key's homes have held durably since the listing started, and no key that no disk has held
+//! since then.
 //!
-//! A listing asks one home of each key, so it may miss a key that only some homes held. There is one exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing must contain them if it could ask those homes. If a fault silently removed keys from a disk, the oracle stops requiring them. A home that is recovering a lost disk counts as holding what the other homes held at the time of the loss.
+//! A listing asks one home of each key, so it may miss a key that only some homes held. There is one
+//! exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing
+//! must contain them if it could ask those homes. If a fault silently removed keys from a disk, the oracle
+//! stops requiring them. A home that is recovering a lost disk counts as holding what the other homes held at
+//! the time of the loss.
 //!
-//! A key need not be listed if it has expired by any clock, and must not be if it had expired by all clocks when the listing started.
+//! A key need not be listed if it has expired by any clock, and must not be if it had expired by all clocks
+//! when the listing started.
 //!
 //! The same holds for index entries, and for a page between its first and last entry.
 
@@ -24,7 +31,8 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 
-/// A check costs more than the listing itself, so for an application only this many listings are all checked, once during the faults and once after them. Later ones are sampled.
+/// A check costs more than the listing itself, so for an application only this many listings are all checked,
+/// once during the faults and once after them. Later ones are sampled.
 const FIRST_LISTINGS: u64 = 64;
 const SAMPLE_EVERY: u64 = 11;
 
@@ -39,7 +47,8 @@ pub struct ListingOracle {
     /// The minimum time a listing's coordinator waits for a node before asking another one.
     patience_ns: u64,
     has_expiry: bool,
-    /// For each node that lost its disk, the keys that all other homes have held since. `None` if the scenario has no listings.
+    /// For each node that lost its disk, the keys that all other homes have held since. `None` if the
+    /// scenario has no listings.
     to_recover: Option<BTreeMap<NodeId, BTreeSet<Key>>>,
 }
 
@@ -51,13 +60,15 @@ struct ActiveListing {
     began_ns: u64,
     /// The keys that the listing must contain, because all their homes have held them since it started.
     required: BTreeSet<Key>,
-    /// The keys that the listing must also contain if it asks all first homes. Their buckets may have gained homes, and their first homes have held them since the listing started.
+    /// The keys that the listing must also contain if it asks all first homes. Their buckets may have gained
+    /// homes, and their first homes have held them since the listing started.
     required_of_first_homes: BTreeSet<Key>,
     /// The keys that the listing may contain, because at least one disk has held them since it started.
     permitted: BTreeSet<Key>,
     /// The keys whose latest version was a tombstone on some disk. A single-value bucket need not list them.
     hidden: BTreeSet<Key>,
-    /// All states with a value that disks have held since the listing started, or `None` if nothing expires in this scenario.
+    /// All states with a value that disks have held since the listing started, or `None` if nothing expires
+    /// in this scenario.
     states: Option<Vec<(Key, Siblings)>>,
     returned: Vec<Entry>,
 }
@@ -173,7 +184,10 @@ impl ListingOracle {
             findings.add(Promise::ListingTruth, facts, || {
                 let from = seconds(running.began_ns);
                 let to = seconds(snapshot.at_ns);
-                format!("{node} ran a listing from {from} to {to} ({:?}), and the result {what}", running.query)
+                format!(
+                    "{node} ran a listing from {from} to {to} ({:?}), and the result {what}",
+                    running.query
+                )
             });
         };
         if !is_in_order {
@@ -368,7 +382,8 @@ fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
     keys.into_iter().cloned().collect()
 }
 
-/// Returns the keys that a listing at `node` must get from their first homes, omitting those whose first home `node` cannot ask.
+/// Returns the keys that a listing at `node` must get from their first homes, omitting those whose first home
+/// `node` cannot ask.
 fn keys_of_first_homes(
     snapshot: &ClusterSnapshot<'_>,
     node: NodeId,

@@ -1,4 +1,5 @@
-//! Records the copies that a fault destroyed or that a node was allowed to drop, so that oracles do not report them as bugs.
+//! Records the copies that a fault destroyed or that a node was allowed to drop, so that oracles do not
+//! report them as bugs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +20,8 @@ pub struct Losses {
     damaged: BTreeSet<NodeId>,
     /// When each node was permanently destroyed.
     destroyed: BTreeMap<NodeId, u64>,
-    /// The spent tombstones (expired, or with a retention timestamp) that writes replaced without reading them, and everything they superseded.
+    /// The spent tombstones (expired, or with a retention timestamp) that writes replaced without reading
+    /// them, and everything they superseded.
     pub spent: Lookup<Key, WriteSet>,
 }
 
@@ -48,7 +50,8 @@ impl Losses {
         self.destroyed.get(&node) >= Some(&since_ns) || self.is_lost_since(since_ns, node, key)
     }
 
-    /// Returns whether `node` may hold the last copy of a write: either another node has lost data, or a store is only damaged and so still has the latest writes.
+    /// Returns whether `node` may hold the last copy of a write: either another node has lost data, or a
+    /// store is only damaged and so still has the latest writes.
     pub fn may_have_last_copy(&self, node: NodeId) -> bool {
         !self.damaged.is_empty() || self.disks.keys().chain(self.destroyed.keys()).any(|other| *other != node)
     }
@@ -58,7 +61,8 @@ impl Losses {
         self.drops.insert((node, key.clone()), at_ns);
     }
 
-    /// Returns `state` without its spent tombstones. A node must hold the remaining versions, or writes whose clients had read them.
+    /// Returns `state` without its spent tombstones. A node must hold the remaining versions, or writes whose
+    /// clients had read them.
     pub fn without_spent(&self, truth: &Truth, key: &Key, state: &Siblings) -> Siblings {
         let Some(spent) = self.spent.get(key) else { return state.clone() };
         let is_needed =
@@ -75,7 +79,8 @@ impl Losses {
         self.disks.contains_key(&node) || self.damaged.contains(&node)
     }
 
-    /// Returns whether a fault at or after `since_ns` destroyed `node`'s copy of `key`. A copy that the node dropped itself does not count.
+    /// Returns whether a fault at or after `since_ns` destroyed `node`'s copy of `key`. A copy that the node
+    /// dropped itself does not count.
     pub fn is_lost_since(&self, since_ns: u64, node: NodeId, key: &Key) -> bool {
         let later = |at_ns: Option<&u64>| at_ns.is_some_and(|at_ns| *at_ns >= since_ns);
         later(self.disks.get(&node)) || later(self.keys.get(&(node, key.clone())))

@@ -1,8 +1,10 @@
 //! The `NoUndo` invariant for single-value buckets: no write wins against one whose client had seen it.
 //!
-//! If all clocks are exact, this also applies to two consecutive blind writes by one client, provided that the first was acknowledged before the second started.
+//! If all clocks are exact, this also applies to two consecutive blind writes by one client, provided that
+//! the first was acknowledged before the second started.
 //!
-//! Retried writes are not checked, because the last attempt may arrive long after the first, and then wins with its later timestamp.
+//! Retried writes are not checked, because the last attempt may arrive long after the first, and then wins
+//! with its later timestamp.
 
 use cartwheel_check::{ViolationKind, WriteId};
 use cartwheel_core::Key;
@@ -73,7 +75,8 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{TestHistory, dot, key, siblings, version};
 
-    /// Returns the findings for two siblings. The second client read the first write if `has_read` is set. The first write has the later timestamp if `is_later` is set.
+    /// Returns the findings for two siblings. The second client read the first write if `has_read` is set.
+    /// The first write has the later timestamp if `is_later` is set.
     fn check_siblings(has_exact_clocks: bool, has_read: bool, is_later: bool) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);

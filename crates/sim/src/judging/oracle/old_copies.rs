@@ -1,6 +1,8 @@
-//! Part of `RingConverge`: a node notices when its disk is missing an update that it acknowledged to a peer. Once that peer has answered its greeting, the node must not serve without having noticed.
+//! Part of `RingConverge`: a node notices when its disk is missing an update that it acknowledged to a peer.
+//! Once that peer has answered its greeting, the node must not serve without having noticed.
 //!
-//! Peers keep this evidence only in memory, and drop it when the node reports a loss. Only each node's first loss is therefore checked, and only until either node stops.
+//! Peers keep this evidence only in memory, and drop it when the node reports a loss. Only each node's first
+//! loss is therefore checked, and only until either node stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 

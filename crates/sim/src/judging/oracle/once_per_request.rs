@@ -1,9 +1,13 @@
 //! The `OncePerRequest` invariant: a request that its client sent once gets at most one dot.
 //!
-//! - A node coordinates a request only if the client sent it there, or if a node that the client contacted forwarded it without coordinating it.
-//! - Even if the client retries, a node issues at most one dot for the request between two restarts, and none if its record already has the version. The core can guarantee this only while the record remembers the request: not if a fault removed the key, a fallback handed off its copy, or a causal history was pruned.
+//! - A node coordinates a request only if the client sent it there, or if a node that the client contacted
+//!   forwarded it without coordinating it.
+//! - Even if the client retries, a node issues at most one dot for the request between two restarts, and none
+//!   if its record already has the version. The core can guarantee this only while the record remembers the
+//!   request: not if a fault removed the key, a fallback handed off its copy, or a causal history was pruned.
 //!
-//! A client may retry at a node that is unaware of the first attempt. The oracle counts such requests. If the client numbered its attempts, no state may hold an earlier attempt after it has seen a later one.
+//! A client may retry at a node that is unaware of the first attempt. The oracle counts such requests. If the
+//! client numbered its attempts, no state may hold an earlier attempt after it has seen a later one.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +78,8 @@ impl OncePerRequestOracle {
         *self.times_asked.get_or_insert_with((request, node), || 0) += 1;
     }
 
-    /// Called when `node` asks `to` to coordinate the request. If `node` received it several times, it may also coordinate one attempt itself.
+    /// Called when `node` asks `to` to coordinate the request. If `node` received it several times, it may
+    /// also coordinate one attempt itself.
     pub fn on_forward(&mut self, node: NodeId, to: NodeId, request: RequestId) {
         let has_coordinated = |made: &Vec<DotRecord>| made.iter().any(|made| made.node.id() == node);
         let asked = self.times_asked.get(&(request, node)).copied().unwrap_or(0);
@@ -97,7 +102,8 @@ impl OncePerRequestOracle {
         findings.count(Promise::OncePerRequest, 1);
         let start = self.starts.get(&node).copied().unwrap_or(0);
         let count = self.puts.get(&node.id()).copied().unwrap_or(0);
-        // Puts that started earlier, or were restarted, also use up slots. That matters when the limit is small.
+        // Puts that started earlier, or were restarted, also use up slots. That matters when the limit is
+        // small.
         let is_remembered = |made: &DotRecord| match self.puts_max {
             Some(max) => 2 * count <= max.into(),
             None => count - made.count <= PUTS_MIN as u64,
@@ -153,7 +159,8 @@ let before = seconds(before);
         self.numbered.get_or_insert_with(request, Vec::new).push((dot, number));
     }
 
-    /// Returns a version in `state`, and a later attempt of the same request that `state` has seen. A causal history with many attempt entries may have forgotten the attempt.
+    /// Returns a version in `state`, and a later attempt of the same request that `state` has seen. A causal
+    /// history with many attempt entries may have forgotten the attempt.
     pub fn find_earlier_attempt(&self, state: &Siblings) -> Option<(Dot, Dot)> {
         let remembers = |dot: Dot| {
             state.versions().iter().any(|version| {
@@ -163,15 +170,17 @@ let before = seconds(before);
                             < self.retries_max.map_or(RETRIES_MIN, |max| max as usize))
             })
         };
-        state.versions().iter().filter(|version| state.versions().len() > 1 && !version.has_expired()).find_map(
-            |version| {
+        state
+            .versions()
+            .iter()
+            .filter(|version| state.versions().len() > 1 && !version.has_expired())
+            .find_map(|version| {
                 let attempts = self.numbered.get(&version.request)?;
                 let own =
                     attempts.iter().find(|(dot, _)| *dot == version.dot).map_or(0, |(_, number)| *number);
                 let (later, _) = attempts.iter().find(|(dot, number)| *number > own && remembers(*dot))?;
                 Some((version.dot, *later))
-            },
-        )
+            })
     }
 
     /// Returns whether `request` was applied twice because its client retried it.

@@ -1,6 +1,7 @@
 //! Tracks the single-value buckets: those with `last_write_wins`, `write_once` or `allow_mult = false`.
 //!
-//! Only an operator's request makes a bucket single-valued. A node that drops versions without such a request is at fault.
+//! Only an operator's request makes a bucket single-valued. A node that drops versions without such a request
+//! is at fault.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
@@ -20,7 +21,8 @@ pub struct OneValueBuckets {
     is_default: bool,
     /// When each bucket was single-valued. A period ends at `u64::MAX` until all nodes keep siblings again.
     periods: BTreeMap<Vec<u8>, RangeInclusive<u64>>,
-    /// Since when a bucket type, or any of its buckets, may be single-valued. Only applications use typed buckets this way.
+    /// Since when a bucket type, or any of its buckets, may be single-valued. Only applications use typed
+    /// buckets this way.
     types: BTreeMap<Vec<u8>, u64>,
     keys: Lookup<Key, Rivalry>,
 }
@@ -30,7 +32,8 @@ pub struct OneValueBuckets {
 struct Rivalry {
     latest: Option<WallTime>,
     last_write: Option<WriteId>,
-    /// The last version if it also has the latest timestamp, and all versions written after the bucket's single-value period.
+    /// The last version if it also has the latest timestamp, and all versions written after the bucket's
+    /// single-value period.
     safe: VecDeque<(Option<WriteId>, Dot)>,
 }
 
@@ -80,11 +83,16 @@ impl OneValueBuckets {
         }
     }
 
-    /// Ends the periods of buckets for which all nodes keep siblings again. A node that is down may not know that yet.
+    /// Ends the periods of buckets for which all nodes keep siblings again. A node that is down may not know
+    /// that yet.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         for (bucket, period) in &mut self.periods {
             let key = Key::new(bucket, b"any");
-            let mut statuses = snapshot.processes.iter().filter(|process| !process.is_gone()).map(|process| process.status());
+            let mut statuses = snapshot
+                .processes
+                .iter()
+                .filter(|process| !process.is_gone())
+                .map(|process| process.status());
             let is_open = *period.end() == u64::MAX;
             let keeps_one = statuses.any(|status| {
                 status.map_or(is_open, |status| {
@@ -113,7 +121,8 @@ impl OneValueBuckets {
         rivalry.last_write = rivalry.last_write.max(write);
     }
 
-    /// Called when `node` uses `key`. A late message or a stale disk can briefly bring the setting back between two inspections.
+    /// Called when `node` uses `key`. A late message or a stale disk can briefly bring the setting back
+    /// between two inspections.
     pub fn on_use(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
         let keeps_one =
             |status: Status<'_>| status.effective_props_of_key(key).policy != Policy::KeepSiblings;

@@ -1,4 +1,5 @@
-//! Part of `RingConverge`: an operator action that a node acknowledged takes effect, unless that node loses its disk or a later action overrides it.
+//! Part of `RingConverge`: an operator action that a node acknowledged takes effect, unless that node loses
+//! its disk or a later action overrides it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +21,8 @@ pub struct OperatorActOracle {
     /// The state that each node had saved when it acknowledged an action, with the time.
     acknowledged: Vec<(NodeId, u64, Arc<Cluster>)>,
     was_cancel_tried: bool,
-    /// The commits that make a member leave, on a node that knows an earlier leave was cancelled. A later cancel voids them.
+    /// The commits that make a member leave, on a node that knows an earlier leave was cancelled. A later
+    /// cancel voids them.
     second_leaves: Vec<(NodeId, CallId, NodeId)>,
 }
 
@@ -60,7 +62,9 @@ impl OperatorActOracle {
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, findings: &mut Findings) {
         // A run that did not settle is reported elsewhere.
         let mut serving = snapshot.statuses().filter(cartwheel_core::Status::serves);
-        let Some(last) = serving.next().map(|status| status.cluster()).filter(|cluster| cluster.ring.phase().is_none()) else {
+        let Some(last) =
+            serving.next().map(|status| status.cluster()).filter(|cluster| cluster.ring.phase().is_none())
+        else {
             return;
         };
         let is_lost = |node: NodeId| {
@@ -92,8 +96,10 @@ impl OperatorActOracle {
 
     fn find_lost_action(&self, saved: &Cluster, last: &Cluster) -> Option<&'static str> {
         let lacks_props = saved.props.iter().any(|(bucket, props)| last.props.get(bucket) < Some(props));
-        let lacks_type =
-            saved.types.iter().any(|(name, acked)| last.types.get(name).map(|kept| &kept.props) < Some(&acked.props));
+        let lacks_type = saved
+            .types
+            .iter()
+            .any(|(name, acked)| last.types.get(name).map(|kept| &kept.props) < Some(&acked.props));
         let may_stay = |node: NodeId| {
             let has_begun_to_leave =
                 last.members.get(&node).is_some_and(|member| member.status == MemberStatus::Leaving);

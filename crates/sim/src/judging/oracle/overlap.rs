@@ -2,10 +2,18 @@
 //!
 //! The oracle checks this in two ways:
 //!
-//! - *Requests*: suppose at least h homes acknowledged a put in each set of homes that it had to reach, and a later get was answered by hr homes of the set it reads from. If h + hr > N, the get must return the write or a version that has seen it, whatever happened to the ring in between.
-//! - *Rings*: whenever a node switches ring versions, the oracle compares all versions in use by running nodes and their in-flight requests. In each partition, the homes that a get asks under one version must include a complete set of homes that a put must reach under the other.
+//! - *Requests*: suppose at least h homes acknowledged a put in each set of homes that it had to reach, and a
+//!   later get was answered by hr homes of the set it reads from. If h + hr > N, the get must return the
+//!   write or a version that has seen it, whatever happened to the ring in between.
+//! - *Rings*: whenever a node switches ring versions, the oracle compares all versions in use by running
+//!   nodes and their in-flight requests. In each partition, the homes that a get asks under one version must
+//!   include a complete set of homes that a put must reach under the other.
 //!
-//! Two kinds of writes are exempt: those acknowledged before a fault destroyed a copy of their key, and those acknowledged before or while rival rings were in use. Rival rings arise when two operators' commits collide or a stale disk brings back an old ring, and last until all nodes settle on one ring. Both exemptions end once all homes hold the writes again, or the homes that lost them have [fetched their data](rebuilds).
+//! Two kinds of writes are exempt: those acknowledged before a fault destroyed a copy of their key, and those
+//! acknowledged before or while rival rings were in use. Rival rings arise when two operators' commits
+//! collide or a stale disk brings back an old ring, and last until all nodes settle on one ring. Both
+//! exemptions end once all homes hold the writes again, or the homes that lost them have [fetched their
+//! data](rebuilds).
 
 mod rebuilds;
 
@@ -29,7 +37,8 @@ use crate::simulator::workload::{Truth, WriteSet};
 pub struct OverlapOracle {
     rings: BTreeMap<RingVersion, Ring>,
     compared: BTreeSet<(RingVersion, RingVersion)>,
-    /// Whether two commits collided or an old ring version reappeared, and the nodes have not yet settled on one ring.
+    /// Whether two commits collided or an old ring version reappeared, and the nodes have not yet settled on
+    /// one ring.
     is_contested: bool,
     acked: Lookup<Key, Arc<AckedWrites>>,
     puts: Lookup<(NodeId, RequestId), Ring>,
@@ -42,11 +51,13 @@ struct AckedWrites {
     n: u8,
     /// Any one of the writes, for looking up the others in the ground truth.
     example: Option<WriteId>,
-    /// The writes, indexed by how many homes acknowledged them. If a put had to reach two sets of homes, the lower number counts.
+    /// The writes, indexed by how many homes acknowledged them. If a put had to reach two sets of homes, the
+    /// lower number counts.
     by_homes: Vec<WriteSet>,
     /// The writes that a get may miss, by exemption.
     exempt: BTreeMap<Exemption, WriteSet>,
-    /// The homes that lost their copy while writes were exempt, each with its number of losses since it last fetched the key.
+    /// The homes that lost their copy while writes were exempt, each with its number of losses since it last
+    /// fetched the key.
     losses: BTreeMap<NodeId, u32>,
 }
 
@@ -77,7 +88,8 @@ impl OverlapOracle {
         let Some(then) = self.puts.get(&(node, request)) else { return };
         let Some(now) = snapshot.ring(node) else { return };
         let Some(place) = snapshot.truth.place(write) else { return };
-        // A key with the full N keeps its writes here while N is raised. A home that is not in the smaller set cannot miss them.
+        // A key with the full N keeps its writes here while N is raised. A home that is not in the smaller
+        // set cannot miss them.
         let n = snapshot.replicas(node, key);
         let has_all = snapshot.status(node).is_some_and(|status| status.cluster().homes_per_key() == n);
         let n = if has_all { snapshot.n } else { n };
@@ -173,7 +185,8 @@ let by = join(&answer.by, "+");
         self.is_contested
     }
 
-    /// Called when a disk with the ring `saved` is restored. That is harmless only if it is the latest ring, with no change in progress.
+    /// Called when a disk with the ring `saved` is restored. That is harmless only if it is the latest ring,
+    /// with no change in progress.
     pub fn on_disk_restored(&mut self, saved: Option<&Ring>) {
         let is_latest = |latest: &RingVersion| {
             saved.is_some_and(|ring| ring.version() == *latest && ring.phase().is_none())
@@ -181,7 +194,8 @@ let by = join(&answer.by, "+");
         self.is_contested |= !self.rings.keys().next_back().is_none_or(is_latest);
     }
 
-    /// Ends the exemptions for the writes to `key` that all its homes hold again, unless an in-flight get may already have missed them.
+    /// Ends the exemptions for the writes to `key` that all its homes hold again, unless an in-flight get may
+    /// already have missed them.
     fn end_exemptions(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key) {
         let Some(acked) = self.acked.get_mut(key).filter(|acked| !acked.exempt.is_empty()) else { return };
         let holds = |home: &NodeId, writes: &WriteSet| {
@@ -287,7 +301,8 @@ impl AckedWrites {
     }
 }
 
-/// Returns the ring versions that serving nodes use for new gets, and those they use for puts, including in-flight ones. In-flight gets do not matter, because a get need not return a put that started after it.
+/// Returns the ring versions that serving nodes use for new gets, and those they use for puts, including
+/// in-flight ones. In-flight gets do not matter, because a get need not return a put that started after it.
 fn rings_in_use(snapshot: &ClusterSnapshot<'_>) -> (BTreeSet<RingVersion>, BTreeSet<RingVersion>) {
     let all: Vec<_> = snapshot.statuses().filter(|status| status.serves()).collect();
     let newest = all.iter().map(|status| status.cluster()).max_by_key(|cluster| cluster.ring.version());

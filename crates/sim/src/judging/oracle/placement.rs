@@ -1,12 +1,16 @@
-//! The `Placement` invariant: each ring version distributes the partitions correctly, and at the end each record is on one of its homes.
+//! The `Placement` invariant: each ring version distributes the partitions correctly, and at the end each
+//! record is on one of its homes.
 //!
 //! When a ring version takes effect, the oracle checks that:
 //!
 //! - Each partition has N distinct homes, if there are at least N owners.
-//! - Partitions move only to active members. If a new owner is declared dead in the meantime, it is replaced after the move.
+//! - Partitions move only to active members. If a new owner is declared dead in the meantime, it is replaced
+//!   after the move.
 //! - The ring lists distinct homes for each partition.
 //! - A partition's new homes span as many zones as possible.
-//! - If all members have equal shares, their partition counts differ by at most [`IMBALANCE_MAX`], or by as much as in the first ring. The scenario defines that ring, and a joining node can take over another node's position in it.
+//! - If all members have equal shares, their partition counts differ by at most [`IMBALANCE_MAX`], or by as
+//!   much as in the first ring. The scenario defines that ring, and a joining node can take over another
+//!   node's position in it.
 //!
 //! Nodes that have left are not checked at the end.
 
@@ -22,7 +26,8 @@ use super::findings::found;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 
-/// The maximum difference between the partition counts of two members with equal shares. Determined empirically (see [`cartwheel_core::ring::claim_homes`]).
+/// The maximum difference between the partition counts of two members with equal shares. Determined
+/// empirically (see [`cartwheel_core::ring::claim_homes`]).
 const IMBALANCE_MAX: usize = 2;
 
 #[derive(Debug, Default)]
@@ -69,7 +74,8 @@ impl PlacementOracle {
         }
     }
 
-    /// Checks at the end of a run that each record is on one of its homes. `ring` is the final ring of all nodes.
+    /// Checks at the end of a run that each record is on one of its homes. `ring` is the final ring of all
+    /// nodes.
     pub fn finish(snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
         for (node, process) in
             NodeIndex::all(snapshot.processes.len()).map(NodeIndex::id).zip(snapshot.processes)
@@ -120,7 +126,8 @@ fn find_non_member(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
     Some(format!("{home} is a home of a partition but is not a member"))
 }
 
-/// Returns whether all members have equal shares. `homes` count too, because one of them may have started leaving since the ring was created.
+/// Returns whether all members have equal shares. `homes` count too, because one of them may have started
+/// leaving since the ring was created.
 fn has_equal_shares(cluster: &Cluster, homes: &[NodeId]) -> bool {
     let nodes = cluster.claimants().chain(homes.iter().copied());
     let mut shares = nodes.filter_map(|node| Some(&cluster.members.get(&node)?.share.value));
@@ -164,7 +171,9 @@ mod tests {
     fn homes_must_use_all_zones() {
         let mut cluster = Cluster::new_node(&Ring::new(&[1, 2].map(NodeId), 8, 2).unwrap(), 2);
         for (node, zone) in [(1, 1), (2, 1), (3, 2)] {
-            cluster.members.update(NodeId(node), |member| member.share.value = crate::scenario::share(1, zone));
+            cluster
+                .members
+                .update(NodeId(node), |member| member.share.value = crate::scenario::share(1, zone));
         }
         let find = |homes: [u64; 4]| find_crowded_zone(&cluster, &homes.map(NodeId).repeat(4));
         assert_eq!(find([1, 3, 3, 2]), None);

@@ -1,6 +1,8 @@
 //! The `QuorumTruth` invariant: a response lists enough distinct nodes, and each of them actually answered.
 //!
-//! For a put, each listed node durably holds the write or a later version at the time of the response. For a get, each was asked after the get started, and the result contains what they returned and nothing else. A fallback without the key counts only together with a home or a node that has a copy.
+//! For a put, each listed node durably holds the write or a later version at the time of the response. For a
+//! get, each was asked after the get started, and the result contains what they returned and nothing else. A
+//! fallback without the key counts only together with a home or a node that has a copy.
 
 use std::collections::BTreeMap;
 
@@ -105,7 +107,8 @@ impl QuorumOracle {
         }
     }
 
-    /// Recomputes the quorums of the requests that `node` started after a wait, since it may have learned new bucket properties in the meantime.
+    /// Recomputes the quorums of the requests that `node` started after a wait, since it may have learned new
+    /// bucket properties in the meantime.
     pub fn end_waits(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.waiting.is_empty() {
             return;
@@ -129,7 +132,8 @@ impl QuorumOracle {
         self.forwards.get_or_insert_with((node, op), || put);
     }
 
-    /// Called when `node` receives the state of `key`, or only its digest, from `from` or its own disk. It asked at `asked_ns`.
+    /// Called when `node` receives the state of `key`, or only its digest, from `from` or its own disk. It
+    /// asked at `asked_ns`.
     pub fn on_replica_state(
         &mut self,
         node: NodeId,
@@ -163,7 +167,8 @@ impl QuorumOracle {
         self.forwards.get(&(node, op)).cloned()
     }
 
-    /// Checks `node`'s acknowledgement of `put`. If the response is new, returns the put with the time it was first received.
+    /// Checks `node`'s acknowledgement of `put`. If the response is new, returns the put with the time it was
+    /// first received.
     pub fn check_put(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -177,13 +182,15 @@ impl QuorumOracle {
         let at_ns = self.first_received.get(&request).copied().unwrap_or(received_ns);
         let dot = answer.dot?;
         let earlier = self.responses.get_or_insert_with(request, || Vec::with_capacity(1));
-        // Nodes may have changed roles since an earlier response, but there must still be enough of them for a retry.
+        // Nodes may have changed roles since an earlier response, but there must still be enough of them for
+        // a retry.
         let is_enough = answer.by.len() >= needs.total.max(needs.homes);
         if is_enough && earlier.iter().any(|(first, by)| (*first, by) == (dot, &answer.by)) {
             return None;
         }
         earlier.push((dot, answer.by.clone()));
-        // Nodes send full states, so a node with the write has everything that its coordinator held at the time.
+        // Nodes send full states, so a node with the write has everything that its coordinator held at the
+        // time.
         let state = &answer.siblings;
         let hides_versions = answer.seen.is_some() && findings.one_value.period(&key).is_some();
         let shown = (state, if hides_versions { Policy::OneValue } else { Policy::KeepSiblings });
@@ -274,7 +281,8 @@ fn needs_of(op: &ClientOp, props: &EffectiveProps) -> (QuorumNeeds, bool) {
     }
 }
 
-/// Returns what a request needs if the key has `n` homes. `default` applies if the request does not set a `quorum`.
+/// Returns what a request needs if the key has `n` homes. `default` applies if the request does not set a
+/// `quorum`.
 fn quorum_needs(n: u8, quorum: Quorum, default: Quorum, homes: Option<Quorum>, sloppy: bool) -> QuorumNeeds {
     let resolve = |quorum: Quorum, default| quorum.resolve(default, n).map_or(usize::MAX, usize::from);
     // If a bucket has fewer homes than the default quorum, all of its homes are enough.
@@ -287,7 +295,8 @@ fn quorum_needs(n: u8, quorum: Quorum, default: Quorum, homes: Option<Quorum>, s
     QuorumNeeds { n, total: resolve(quorum, default), homes, sloppy }
 }
 
-/// Returns the properties that apply to `op`. After N is raised, gets do not ask the new homes until those have fetched their data.
+/// Returns the properties that apply to `op`. After N is raised, gets do not ask the new homes until those
+/// have fetched their data.
 fn props_of(op: &ClientOp, status: &cartwheel_core::Status<'_>, key: &Key) -> EffectiveProps {
     let props = status.effective_props_of_key(key);
     let n_max = if let ClientOp::Get(_) = op { status.cluster().homes_per_get() } else { props.n };
@@ -295,7 +304,8 @@ fn props_of(op: &ClientOp, status: &cartwheel_core::Status<'_>, key: &Key) -> Ef
 }
 
 impl QuorumNeeds {
-    /// Relaxes the requirements if the number of homes has changed in the meantime, because the node may have used either.
+    /// Relaxes the requirements if the number of homes has changed in the meantime, because the node may have
+    /// used either.
     fn relaxed_for(self, n: u8) -> Self {
         if n == self.n { self } else { Self { n: n.max(self.n), total: 1, homes: 0, ..self } }
     }
@@ -332,7 +342,8 @@ fn find_missing_write(truth: &Truth, request: RequestId, dot: Dot, state: &Sibli
     (!has_seen(state, dot) && !knows()).then(|| "the response has neither this write nor a later one".into())
 }
 
-/// Checks that a put started under a lower N is not acknowledged with that N's W once gets rely on the higher N. Bucket properties can change W while a put runs, so only clusters without them are checked.
+/// Checks that a put started under a lower N is not acknowledged with that N's W once gets rely on the higher
+/// N. Bucket properties can change W while a put runs, so only clusters without them are checked.
 pub fn check_n_in_force(
     snapshot: &ClusterSnapshot<'_>,
     node: NodeId,
@@ -357,7 +368,8 @@ pub fn check_n_in_force(
     }
 }
 
-/// Describes what is wrong with the response to a get. If the bucket `keeps_one_value`, the response may contain a later version instead of the one a node sent.
+/// Describes what is wrong with the response to a get. If the bucket `keeps_one_value`, the response may
+/// contain a later version instead of the one a node sent.
 fn find_get_problem(
     losses: &Losses,
     truth: &Truth,
@@ -367,7 +379,8 @@ fn find_get_problem(
     keeps_one_value: bool,
 ) -> Option<String> {
     let PendingGet { needs, notfound_ok, answers, digests, .. } = get;
-    // Without `notfound_ok`, the homes may all have nothing. The response is then empty, and R does not matter.
+    // Without `notfound_ok`, the homes may all have nothing. The response is then empty, and R does not
+    // matter.
     let is_last_word = !notfound_ok && answer.siblings.is_empty();
     let needs = if is_last_word { QuorumNeeds { total: 0, homes: 0, ..*needs } } else { *needs };
     // An attempt's timestamp does not count once a later attempt has superseded it.

@@ -1,6 +1,10 @@
-//! The `NoResurrect` invariant during a run: once all nodes have reaped a tombstone, the versions it superseded must not reappear.
+//! The `NoResurrect` invariant during a run: once all nodes have reaped a tombstone, the versions it
+//! superseded must not reappear.
 //!
-//! Until then, a copy of the tombstone suppresses those versions. Afterwards, no node knows what the delete's client had seen, so gets need not return that. Even a stale disk must not bring anything back, because its node detects that it is stale. A version may reappear only if a causal history was pruned, or if a request was executed twice.
+//! Until then, a copy of the tombstone suppresses those versions. Afterwards, no node knows what the delete's
+//! client had seen, so gets need not return that. Even a stale disk must not bring anything back, because its
+//! node detects that it is stale. A version may reappear only if a causal history was pruned, or if a request
+//! was executed twice.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +24,8 @@ pub struct ReapedTombstones {
 
 #[derive(Debug, Default)]
 struct KeyTombstones {
-    /// The tombstones that any node has reaped, and what their clients had seen. Gets need not return these writes.
+    /// The tombstones that any node has reaped, and what their clients had seen. Gets need not return these
+    /// writes.
     optional_writes: WriteSet,
     /// The tombstones that at least one node has reaped, but perhaps not all.
     partly_reaped: Vec<Siblings>,
@@ -58,7 +63,8 @@ impl ReapedTombstones {
         }
     }
 
-    /// Returns the writes that a get of `key` accounts for by returning `state`: those that `state` has seen, and those that gets need not return any more.
+    /// Returns the writes that a get of `key` accounts for by returning `state`: those that `state` has seen,
+    /// and those that gets need not return any more.
     pub fn shown_by(&self, truth: &Truth, key: &Key, state: &Siblings) -> WriteSet {
         let mut shown = truth.known_in(state);
         if let Some(known) = self.keys.get(key) {
@@ -111,7 +117,8 @@ impl ReapedTombstones {
 }
 
 impl KeyTombstones {
-    /// Finds the tombstones that all nodes have reaped, meaning that no disk holds them or a version that has seen them.
+    /// Finds the tombstones that all nodes have reaped, meaning that no disk holds them or a version that has
+    /// seen them.
     fn update_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, disks: &[Siblings]) {
         let truth = snapshot.truth;
         let held = truth.known_to(disks.iter().flat_map(|held| truth.of_siblings(held)));
@@ -130,7 +137,8 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{TestHistory, dot, key, siblings, version};
 
-    /// Returns the findings if `incoming` reaches a disk after the second write, a tombstone that superseded the first, was reaped. The other disks hold `left`.
+    /// Returns the findings if `incoming` reaches a disk after the second write, a tombstone that superseded
+    /// the first, was reaped. The other disks hold `left`.
     fn check_merge(incoming: u128, left: &[u128]) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
@@ -151,9 +159,7 @@ mod tests {
     fn a_version_may_not_return_after_all_nodes_have_reaped_its_tombstone() {
         assert_eq!(
             check_merge(1, &[]),
-            [
-                "w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"
-            ]
+            ["w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"]
         );
         assert_eq!(check_merge(2, &[]), [] as [&str; 0], "the tombstone itself may, and is reaped again");
     }

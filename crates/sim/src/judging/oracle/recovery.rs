@@ -1,4 +1,5 @@
-//! Part of `QuorumTruth`: a home that lost its disk must not reply "not found" until it has fetched the partition again. The requesting node would conclude that the key does not exist.
+//! Part of `QuorumTruth`: a home that lost its disk must not reply "not found" until it has fetched the
+//! partition again. The requesting node would conclude that the key does not exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,8 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 pub struct RecoveryOracle(BTreeMap<NodeId, BTreeSet<Partition>>);
 
 impl RecoveryOracle {
-    /// Called when `node` gets an empty disk. That differs from a first start only if the other nodes know of an earlier one.
+    /// Called when `node` gets an empty disk. That differs from a first start only if the other nodes know of
+    /// an earlier one.
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         self.0.remove(&node);
         let others: Vec<_> = snapshot.statuses().filter(|status| status.node() != node).collect();
@@ -32,7 +34,8 @@ impl RecoveryOracle {
         self.0.insert(node, (0..ring.partitions()).map(Partition).filter(is_home).collect());
     }
 
-    /// Marks the partitions in the store's gaps as lost, in addition to those that `node` had not fetched yet.
+    /// Marks the partitions in the store's gaps as lost, in addition to those that `node` had not fetched
+    /// yet.
     pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         let before = self.0.remove(&node).unwrap_or_default();
         self.on_disk_lost(snapshot, node);

@@ -1,6 +1,8 @@
 //! The `Regular` invariant: a get returns every previously acknowledged write, or a later version.
 //!
-//! Dynamo guarantees this only if the two quorums overlap in a home that durably acknowledged the write and answers the get. For each home listed in a response, the get must therefore return everything that home had previously acknowledged. This covers all gets and puts that count only homes, with R + W > N.
+//! Dynamo guarantees this only if the two quorums overlap in a home that durably acknowledged the write and
+//! answers the get. For each home listed in a response, the get must therefore return everything that home
+//! had previously acknowledged. This covers all gets and puts that count only homes, with R + W > N.
 //!
 //! The exceptions are:
 //!
@@ -104,7 +106,8 @@ let by = join(&answer.by, "+");
         });
     }
 
-    /// Called when `node` loses its copy of `key`, or of all keys if `None`. Its earlier acknowledgements no longer count.
+    /// Called when `node` loses its copy of `key`, or of all keys if `None`. Its earlier acknowledgements no
+    /// longer count.
     pub fn on_copy_lost(&mut self, node: NodeId, key: Option<&Key>) {
         let forget = |acked: &mut Vec<(NodeId, _)>| acked.retain(|(home, _)| *home != node);
         match key {
@@ -136,7 +139,8 @@ mod tests {
     use super::*;
     use crate::judging::oracle::test_history::{TestHistory, dot, key, siblings, version};
 
-    /// Returns the findings for a get that returns `shown` from the nodes in `by`, after nodes 1 and 2 acknowledged the second of two writes. The node `lost` loses its copy before the response.
+    /// Returns the findings for a get that returns `shown` from the nodes in `by`, after nodes 1 and 2
+    /// acknowledged the second of two writes. The node `lost` loses its copy before the response.
     fn read(lost: Option<u64>, shown: &[u128], by: &[u64]) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);

@@ -13,7 +13,8 @@ const OPERATIONS_MAX: usize = 1 << 14;
 #[derive(Debug, Default)]
 pub struct ReplicaRequests(Vec<NodeRequests>);
 
-/// One node's requests since its last start. It numbers its operations consecutively, from an arbitrary start.
+/// One node's requests since its last start. It numbers its operations consecutively, from an arbitrary
+/// start.
 #[derive(Debug, Default)]
 struct NodeRequests {
     first: u64,
@@ -64,7 +65,8 @@ impl ReplicaRequests {
         }
     }
 
-    /// Returns whether `from` acknowledged to `node` a state of `key` that is visible as exactly `state` under `policy`.
+    /// Returns whether `from` acknowledged to `node` a state of `key` that is visible as exactly `state`
+    /// under `policy`.
     pub fn has_acknowledged(
         &self,
         node: NodeId,

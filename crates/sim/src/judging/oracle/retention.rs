@@ -1,6 +1,8 @@
-//! The part of `HandoffSafe` that makes it safe to merge stale disks: no home reaps a tombstone until `tombstone_retention` has passed since a node first stored it.
+//! The part of `HandoffSafe` that makes it safe to merge stale disks: no home reaps a tombstone until
+//! `tombstone_retention` has passed since a node first stored it.
 //!
-//! Nodes measure that time on their wall clocks, so it may fall short by the maximum difference between two of them.
+//! Nodes measure that time on their wall clocks, so it may fall short by the maximum difference between two
+//! of them.
 
 use std::collections::{BTreeMap, VecDeque};
 

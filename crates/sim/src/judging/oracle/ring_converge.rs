@@ -1,4 +1,5 @@
-//! The `RingConverge` invariant: all nodes eventually agree on the members and the ring, and none reverts to an earlier state.
+//! The `RingConverge` invariant: all nodes eventually agree on the members and the ring, and none reverts to
+//! an earlier state.
 //!
 //! While a node runs, the ring's epoch, every member's status and every known boot count may only increase.
 //!
@@ -43,7 +44,8 @@ impl MembershipView {
         Self { start, epoch: cluster.ring.epoch().0, members: cluster.members.clone() }
     }
 
-    /// Describes the first value that is lower than in `before`. A crash may lose recent changes, which is allowed.
+    /// Describes the first value that is lower than in `before`. A crash may lose recent changes, which is
+    /// allowed.
     fn find_regression(&self, before: &Self) -> Option<String> {
         if self.start != before.start {
             return None;
@@ -71,7 +73,8 @@ impl RingConvergeOracle {
         *self.starts.entry(store).or_default() += 1;
     }
 
-    /// Called when `node` quarantines its store as stale. Either it must have lost data, or another copy must have been started more often.
+    /// Called when `node` quarantines its store as stale. Either it must have lost data, or another copy must
+    /// have been started more often.
     pub fn on_store_quarantined(
         &self,
         snapshot: &ClusterSnapshot<'_>,
@@ -84,7 +87,7 @@ impl RingConvergeOracle {
             let facts = found(ViolationKind::StorePutAside, node, snapshot.at_ns);
             findings.add(Promise::RingConverge, facts, || {
                 let at = seconds(snapshot.at_ns);
-let boots = disk.boots;
+                let boots = disk.boots;
                 format!(
                     "at {at}, {node} quarantines its store, whose boot count is {boots}, although \
                      there is no newer copy of it"

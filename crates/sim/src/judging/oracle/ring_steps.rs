@@ -1,6 +1,9 @@
-//! The `NewHomesWhole` invariant: gets switch to a partition's new homes only once those durably hold what the old homes had.
+//! The `NewHomesWhole` invariant: gets switch to a partition's new homes only once those durably hold what
+//! the old homes had.
 //!
-//! New homes fetch a partition after every member has learned of the change. The oracle therefore records the old homes' records whenever a member learns of it, and inspects the new homes' disks as soon as any node takes the next step. This needs no client get, and gives anti-entropy no time to hide a gap.
+//! New homes fetch a partition after every member has learned of the change. The oracle therefore records the
+//! old homes' records whenever a member learns of it, and inspects the new homes' disks as soon as any node
+//! takes the next step. This needs no client get, and gives anti-entropy no time to hide a gap.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,8 @@
-//! `DurableAck` for the cluster state: a node agrees to a reaping, or reports a step of a ring change, only if it would still know the fence or the ring after a crash at that moment.
+//! `DurableAck` for the cluster state: a node agrees to a reaping, or reports a step of a ring change, only
+//! if it would still know the fence or the ring after a crash at that moment.
 //!
-//! Peers rely on both immediately. Clients would notice an error only after a crash and several more coincidences.
+//! Peers rely on both immediately. Clients would notice an error only after a crash and several more
+//! coincidences.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +19,8 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 pub struct SavedStateOracle {
     /// The last reaping round that each node started, with its fence.
     rounds: BTreeMap<NodeId, (OpId, u64)>,
-    /// The latest ring that each node reported. A node that lost its disk relearns this report from its peers, and repeats it.
+    /// The latest ring that each node reported. A node that lost its disk relearns this report from its
+    /// peers, and repeats it.
     reports: BTreeMap<NodeId, RingVersion>,
 }
 

@@ -1,4 +1,5 @@
-//! The `SiblingBound` invariant during a run: of two siblings on one disk, neither was written by a client that had seen the other. A key therefore never has more siblings than concurrent writes.
+//! The `SiblingBound` invariant during a run: of two siblings on one disk, neither was written by a client
+//! that had seen the other. A key therefore never has more siblings than concurrent writes.
 //!
 //! A write is exempt if its own dot was pruned from a causal history, or if it was retried and applied twice.
 
@@ -27,7 +28,8 @@ pub struct SiblingOracle {
 
 /// Returns the dots that a coordinator legitimately pruned from the causal history of a write with `context`.
 ///
-/// It must not prune a store's newest actor, an actor with a version in the record, or any actor while it keeps an older one that has no version in the record.
+/// It must not prune a store's newest actor, an actor with a version in the record, or any actor while it
+/// keeps an older one that has no version in the record.
 pub fn pruned_dots(
     context: &VersionVector,
     entries_max: usize,
@@ -61,7 +63,8 @@ pub fn pruned_dots(
 }
 
 impl SiblingOracle {
-    /// Called when a coordinator applies a write with `context`. Its causal history is limited to `entries_max` entries.
+    /// Called when a coordinator applies a write with `context`. Its causal history is limited to
+    /// `entries_max` entries.
     pub fn on_coordinated(
         &mut self,
         contexts: &ContextOracle,

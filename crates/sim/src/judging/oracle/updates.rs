@@ -122,7 +122,8 @@ impl Oracle {
         self.siblings.on_update((snapshot, node), key, states, is_applied_twice, &mut self.findings);
     }
 
-    /// Stale disks hold and share deleted versions until their nodes find out. Those versions must not spread any further.
+    /// Stale disks hold and share deleted versions until their nodes find out. Those versions must not spread
+    /// any further.
     fn check_for_reaped(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -134,7 +135,8 @@ impl Oracle {
         let is_old = self.outdated_disks.contains(&node.id());
         // Another stale disk may also send back what it received from this one.
         let has_other_copy = is_old && self.restored_writes.keys().any(|other| *other != node);
-        let is_shared = |write| has_other_copy && self.restored_writes.values().any(|held| held.contains(&write));
+        let is_shared =
+            |write| has_other_copy && self.restored_writes.values().any(|held| held.contains(&write));
         let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
         let is_excused = |write| may_return(write) || is_shared(write);
         let states = (incoming, if is_old { incoming } else { after });
@@ -166,9 +168,7 @@ impl Oracle {
             let facts = found(ViolationKind::Other, node.id(), snapshot.at_ns).key(key);
             self.findings.add(Promise::OncePerRequest, facts, || {
                 let at = seconds(snapshot.at_ns);
-                format!(
-                    "{node} holds {earlier} of {key} at {at}, although it has seen its retry {later}"
-                )
+                format!("{node} holds {earlier} of {key} at {at}, although it has seen its retry {later}")
             });
         }
     }
@@ -211,7 +211,9 @@ impl Oracle {
         self.known.losses.on_copy_dropped(snapshot.at_ns, node, key);
     }
 
-    /// Checks that a drop did not remove the last copy. The node relied on one of the lists in `receivers`. If all nodes in a list acknowledged the record and then lost it to faults, the loss is attributed to those faults.
+    /// Checks that a drop did not remove the last copy. The node relied on one of the lists in `receivers`.
+    /// If all nodes in a list acknowledged the record and then lost it to faults, the loss is attributed to
+    /// those faults.
     pub(super) fn check_last_copy(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -269,7 +271,8 @@ impl Oracle {
     ) {
         let Some(dot) = change.dot else { return };
         let has_version = |state: &Siblings| state.versions().iter().any(|version| version.dot == dot);
-        // A state has the complete history of each actor: if it has seen a dot, it has seen all the actor's earlier dots.
+        // A state has the complete history of each actor: if it has seen a dot, it has seen all the actor's
+        // earlier dots.
         let was_known = before.counter(dot.actor) >= dot.counter;
         let is_new = !was_known || (has_version(&change.siblings) && !has_version(before));
         if !is_new {
@@ -317,7 +320,8 @@ impl Oracle {
                 value: value.clone(),
                 expiry: write.expiry,
             },
-            // A data type update replaces the value that the coordinator holds, even if the client had not seen it.
+            // A data type update replaces the value that the coordinator holds, even if the client had not
+            // seen it.
             (WriteContent::Changed(_), Some(version)) => {
                 self.data_types.on_dot_issued(request, write, before, version);
                 self.expiry.on_changed(snapshot, node.id(), key, before, version, &mut self.findings);

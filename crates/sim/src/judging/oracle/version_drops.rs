@@ -14,7 +14,8 @@ use crate::simulator::workload::Truth;
 
 /// The first drop of each write, across all disks.
 ///
-/// A drop is *justified* if the writer of the replacement had seen the write. Any other drop may lose the write.
+/// A drop is *justified* if the writer of the replacement had seen the write. Any other drop may lose the
+/// write.
 #[derive(Debug, Default)]
 pub struct VersionDrops {
     /// For each write, the replacement in its first justified drop.
@@ -31,12 +32,14 @@ struct VersionDrop {
     written_at: WallTime,
     replacement: WriteId,
     replacement_written_at: WallTime,
-    /// Whether the replacement's causal history contains the dropped version. Otherwise last-write-wins dropped it.
+    /// Whether the replacement's causal history contains the dropped version. Otherwise last-write-wins
+    /// dropped it.
     is_causal: bool,
 }
 
 impl VersionDrops {
-    /// Records the drops of one update: the disk of `node` held `before`, received `incoming`, and now holds `after`.
+    /// Records the drops of one update: the disk of `node` held `before`, received `incoming`, and now holds
+    /// `after`.
     pub fn record(
         &mut self,
         truth: &Truth,
@@ -84,7 +87,8 @@ impl VersionDrops {
         self.unjustified.retain(|write, _| keep(write));
     }
 
-    /// Explains how `lost` was lost, as the end of a sentence about the write. Returns `None` if no drop explains it.
+    /// Explains how `lost` was lost, as the end of a sentence about the write. Returns `None` if no drop
+    /// explains it.
     pub fn explain(&self, lost: WriteId) -> Option<String> {
         let (current, unjustified) = self.find_unjustified(lost)?;
         let prefix = (current != lost).then(|| format!("lived on in {current}, which "));
@@ -96,7 +100,8 @@ impl VersionDrops {
         self.find_unjustified(lost).map(|(_, unjustified)| (unjustified.replacement, unjustified.at_ns))
     }
 
-    /// Returns the first unjustified drop of `lost`, with the write that was dropped. After a justified drop the write lives on in its replacement, so the search follows that.
+    /// Returns the first unjustified drop of `lost`, with the write that was dropped. After a justified drop
+    /// the write lives on in its replacement, so the search follows that.
     fn find_unjustified(&self, lost: WriteId) -> Option<(WriteId, &VersionDrop)> {
         let mut visited = BTreeSet::new();
         let mut current = lost;

@@ -1,4 +1,5 @@
-//! Dispatches node inputs and outputs to the oracles that need no ground truth from the workload, and so cover all keys.
+//! Dispatches node inputs and outputs to the oracles that need no ground truth from the workload, and so
+//! cover all keys.
 
 use std::time::Duration;
 

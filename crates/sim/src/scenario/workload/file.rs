@@ -1,4 +1,5 @@
-//! The workload sections of scenario files. Each kind has its own section, with shared and kind-specific settings.
+//! The workload sections of scenario files. Each kind has its own section, with shared and kind-specific
+//! settings.
 
 use serde::{Deserialize, Serialize};
 

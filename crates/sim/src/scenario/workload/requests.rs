@@ -11,15 +11,18 @@ pub struct RequestMix {
     /// The distribution of per-request timeouts, or `None` to use the nodes' `request_timeout`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Latency>,
-    /// The probability that a plain put reuses the request ID of the previous write, whatever its client and key.
+    /// The probability that a plain put reuses the request ID of the previous write, whatever its client and
+    /// key.
     pub reuse_id: Probability,
     /// The probability that a write after a read uses the context of an earlier read of its key instead.
     pub stale_context: Probability,
     /// The probability that a write after a read uses the context of another key instead.
     pub foreign_context: Probability,
-    /// The probability that a visit deletes a plain value without a context, so that the node reads the key itself.
+    /// The probability that a visit deletes a plain value without a context, so that the node reads the key
+    /// itself.
     pub blind_delete: Probability,
-    /// The unusual visits of a scenario that lists its visits. In such a scenario, the settings above do not apply.
+    /// The unusual visits of a scenario that lists its visits. In such a scenario, the settings above do not
+    /// apply.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub listed: Vec<UnusualVisit>,
 }
@@ -68,7 +71,8 @@ pub enum ContextSpec {
     Stale,
     /// The context of the client's earlier visit to a lower-numbered key, if there was one.
     Foreign,
-    /// Mimics how a node handles a delete without a context. If the read cannot meet R, the visit reads again with R = 1. It writes at the same node, and only if it found the key.
+    /// Mimics how a node handles a delete without a context. If the read cannot meet R, the visit reads again
+    /// with R = 1. It writes at the same node, and only if it found the key.
     None,
 }
 

@@ -1,4 +1,5 @@
-//! Mutation of a scenario's faults: removing, duplicating, moving and retargeting them, or copying some from another scenario.
+//! Mutation of a scenario's faults: removing, duplicating, moving and retargeting them, or copying some from
+//! another scenario.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,9 @@ const FAULTS_MAX: usize = 40;
 /// The number of attempts to find a mutation within the fault budget.
 const TRIES: usize = 20;
 
-/// Returns `base` with mutated faults, some of which may come from `donor`. If `base` is within the fault budget, so is the result. If no attempt succeeds, returns `base` itself, which then just runs with a different seed.
+/// Returns `base` with mutated faults, some of which may come from `donor`. If `base` is within the fault
+/// budget, so is the result. If no attempt succeeds, returns `base` itself, which then just runs with a
+/// different seed.
 pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenario {
     let is_budget_required = base.is_within_budget();
     for _ in 0..TRIES {
@@ -26,7 +29,8 @@ pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenari
     Scenario { seed: None, flaw: None, ..base.clone() }
 }
 
-/// Returns `true` if every node is a member by the time an operator removes it. Otherwise the operator would wait forever.
+/// Returns `true` if every node is a member by the time an operator removes it. Otherwise the operator would
+/// wait forever.
 fn members_join_first(Scenario { cluster, fault, .. }: &Scenario) -> bool {
     let mut members: BTreeSet<u32> = (1..=cluster.nodes).collect();
     fault.iter().all(|fault| match fault {
@@ -126,7 +130,8 @@ fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
     }
 }
 
-/// Shortens a fault so that it ends no later than the workload. The cluster needs the remaining time to recover.
+/// Shortens a fault so that it ends no later than the workload. The cluster needs the remaining time to
+/// recover.
 fn end_in_time(fault: &mut Fault, duration: Span) {
     let left = duration.ns().saturating_sub(fault.at().ns());
     if let Some(lasts) = fault.lasts_mut() {

@@ -4,7 +4,8 @@ use super::Search;
 use crate::internal::{Fault, Trigger};
 use crate::scenario::Span;
 
-/// Removes the parts of each `after` fault one by one, then tests whether the remaining parts need the trigger at all.
+/// Removes the parts of each `after` fault one by one, then tests whether the remaining parts need the
+/// trigger at all.
 pub fn simplify_aimed_faults(search: &mut Search<'_>) {
     for index in (0..search.best.fault.len()).rev() {
         for part in (0..search.best.fault[index].parts().len()).rev() {

@@ -8,9 +8,11 @@ use crate::scenario::{AppVisit, ClusterSpec, FurtherClockKeys};
 
 const SMALL: Size = Size { visits: 6, ..Size::SMALL };
 
-/// Returns the smallest scenario that fails in the same way as `failing`, and the number of runs it took to find.
+/// Returns the smallest scenario that fails in the same way as `failing`, and the number of runs it took to
+/// find.
 ///
-/// `failing` must list the seed, visits and faults of a failing run. `trial` runs a candidate with a seed and reports whether it fails in the same way.
+/// `failing` must list the seed, visits and faults of a failing run. `trial` runs a candidate with a seed and
+/// reports whether it fails in the same way.
 pub fn shrink(
     failing: Scenario,
     report: Report,
@@ -73,7 +75,8 @@ fn remove_visits(search: &mut Search<'_>) {
     });
 }
 
-/// Removes visits one at a time. A race can depend on delays caused by other visits, so each candidate starts its last two visits at the same time, and is also tried with different per-visit seeds.
+/// Removes visits one at a time. A race can depend on delays caused by other visits, so each candidate starts
+/// its last two visits at the same time, and is also tried with different per-visit seeds.
 fn remove_single_visits(search: &mut Search<'_>) {
     for index in (0..search.best.app_visit.len()).rev() {
         if !(2..=3 * SMALL.visits).contains(&search.best.app_visit.len()) {

@@ -1,6 +1,8 @@
 /// Removes as much as possible from a list of length `len`.
 ///
-/// Tries to remove halves first, then smaller parts, down to `part_min` items. Each pass starts at the end, where items are most likely to be unnecessary. `remove` returns whether it removed the given range from the list.
+/// Tries to remove halves first, then smaller parts, down to `part_min` items. Each pass starts at the end,
+/// where items are most likely to be unnecessary. `remove` returns whether it removed the given range from
+/// the list.
 ///
 /// This is Zeller's ddmin algorithm without the step that tests each part on its own.
 pub fn remove_parts(mut len: usize, part_min: usize, mut remove: impl FnMut(std::ops::Range<usize>) -> bool) {

@@ -1,4 +1,5 @@
-//! The ways in which a run can fail: by violating an invariant or guarantee, or by exceeding a limit in its scenario.
+//! The ways in which a run can fail: by violating an invariant or guarantee, or by exceeding a limit in its
+//! scenario.
 
 use cartwheel_check::{Violation, ViolationKind};
 
@@ -20,7 +21,8 @@ pub enum Failure {
 }
 
 impl Failure {
-    /// Returns the most serious failure in `report`. An expected event that did not occur does not count as a failure.
+    /// Returns the most serious failure in `report`. An expected event that did not occur does not count as a
+    /// failure.
     pub fn of(report: &Report) -> Option<Self> {
         let of_limit = || {
             [Self::NotLinearizable, Self::StaleReads, Self::LowAvailability]

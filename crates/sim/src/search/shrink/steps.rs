@@ -1,4 +1,5 @@
-//! The shrinking steps, in the order in which they are tried. Each step builds one or more smaller candidates and keeps those that still fail in the same way.
+//! The shrinking steps, in the order in which they are tried. Each step builds one or more smaller candidates
+//! and keeps those that still fail in the same way.
 
 use cartwheel_check::Violation;
 
@@ -40,9 +41,11 @@ pub fn round(search: &mut Search<'_>) {
     round_times(search);
 }
 
-/// Keeps only what surrounds the reported failure: the visits to its key (all of them, or only the last ones before the failure) and the faults up to that point, on a few nodes.
+/// Keeps only what surrounds the reported failure: the visits to its key (all of them, or only the last ones
+/// before the failure) and the faults up to that point, on a few nodes.
 ///
-/// Such a candidate loses most coincidences of the original run, but its runs are so short that hundreds of seeds can be tried.
+/// Such a candidate loses most coincidences of the original run, but its runs are so short that hundreds of
+/// seeds can be tried.
 fn keep_surroundings_of_failure(search: &mut Search<'_>) {
     let key = named_keys(search).first().copied();
     let shown_ns = violations(search).next().and_then(|violation| violation.at_ns);
@@ -60,7 +63,8 @@ fn keep_surroundings_of_failure(search: &mut Search<'_>) {
     }
 }
 
-/// Returns a scenario with only the last visits to `key` up to `failure_ns`, and the faults during that time. It starts shortly before the first of these events.
+/// Returns a scenario with only the last visits to `key` up to `failure_ns`, and the faults during that time.
+/// It starts shortly before the first of these events.
 fn keep_last_visits(scenario: &Scenario, key: u32, failure_ns: u64, visits_max: usize) -> Option<Scenario> {
     const WAIT_NS: u64 = 300_000_000;
     let mut candidate = scenario.clone();
@@ -163,7 +167,8 @@ fn remove_keys(search: &mut Search<'_>) {
     });
 }
 
-/// Returns the size of the smallest part to remove from a list. Early rounds do not remove single items from a long list, because other steps may make the runs shorter first.
+/// Returns the size of the smallest part to remove from a list. Early rounds do not remove single items from
+/// a long list, because other steps may make the runs shorter first.
 fn smallest_part(search: &Search<'_>, len: usize) -> usize {
     (len / 24) >> search.effort
 }
@@ -198,7 +203,8 @@ fn merge_faults(search: &mut Search<'_>) {
     }
 }
 
-/// Removes the fault at index `removed` and extends the one at `kept` to cover both. Returns `None` if they affect different nodes, or if the kept one has no duration.
+/// Removes the fault at index `removed` and extends the one at `kept` to cover both. Returns `None` if they
+/// affect different nodes, or if the kept one has no duration.
 fn merged(scenario: &Scenario, kept: usize, removed: usize) -> Option<Scenario> {
     let mut candidate = scenario.clone();
     let one = &scenario.fault[kept];
@@ -261,7 +267,9 @@ fn try_each(search: &mut Search<'_>, changes: &[&dyn Fn(&mut Scenario)]) {
     }
 }
 
-/// Reduces the number of nodes in one step. Some failures depend on the exact number: they may appear with four or eight nodes, but not with six. This therefore tries every number from N up. If the cluster is still too large afterwards, it retries the small numbers with many seeds.
+/// Reduces the number of nodes in one step. Some failures depend on the exact number: they may appear with
+/// four or eight nodes, but not with six. This therefore tries every number from N up. If the cluster is
+/// still too large afterwards, it retries the small numbers with many seeds.
 fn reduce_nodes_at_once(search: &mut Search<'_>) {
     let n = u32::from(search.best.cluster.n);
     let key = named_keys(search).first().copied().or(search.best.visit.first().map(|visit| visit.cart));
@@ -291,7 +299,9 @@ enum SurplusNodes {
     Merged,
 }
 
-/// Reduces the cluster to `nodes_left` nodes. Each remaining node takes over a role in the preference list of `key`: homes replace homes, and the first fallback replaces the first fallback. Spare nodes are numbered after the last member.
+/// Reduces the cluster to `nodes_left` nodes. Each remaining node takes over a role in the preference list of
+/// `key`: homes replace homes, and the first fallback replaces the first fallback. Spare nodes are numbered
+/// after the last member.
 fn with_nodes(
     scenario: &Scenario,
     nodes_left: u32,
@@ -368,7 +378,8 @@ fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
     Some(rename_nodes(candidate, rename, |node| rename(node).unwrap_or(1 + removed % nodes).min(nodes)))
 }
 
-/// Moves all events to earlier times: first by a common factor, then by shortening the wait before the first event.
+/// Moves all events to earlier times: first by a common factor, then by shortening the wait before the first
+/// event.
 pub(super) fn move_events_earlier(search: &mut Search<'_>) {
     const DURATION_NS_MIN: u64 = 200_000_000;
     for (part, of) in [(1, 4), (1, 2), (3, 4)] {
@@ -490,7 +501,8 @@ pub(super) fn reset_settings(search: &mut Search<'_>, defaults: fn(u32) -> Clust
     try_each(search, &settings);
 }
 
-/// Simplifies visits, for example to writes without a read. Each change is tried on all visits together, and then on individual visits if there are only a few.
+/// Simplifies visits, for example to writes without a read. Each change is tried on all visits together, and
+/// then on individual visits if there are only a few.
 fn simplify_visits(search: &mut Search<'_>) {
     const SINGLE_VISITS_MAX: usize = 15;
     let changes: [fn(&mut VisitSpec); 7] = [

@@ -14,7 +14,9 @@ pub enum Symptom {
     LostWrite,
     /// An oracle found a violation of this invariant.
     Broken(Promise),
-    /// A checker found a violation of this guarantee. An oracle's violation ranks higher, because it is closer to the cause. `Writable` represents all availability checkers; [`Symptom::judge`] tells them apart.
+    /// A checker found a violation of this guarantee. An oracle's violation ranks higher, because it is
+    /// closer to the cause. `Writable` represents all availability checkers; [`Symptom::judge`] tells them
+    /// apart.
     Guarantee(Guarantee),
     /// More keys than the scenario allows have replicas that differ at the end of the run.
     Diverged,
@@ -74,7 +76,8 @@ impl Symptom {
         Self::all().into_iter().find(|symptom| symptom.is_in(report))
     }
 
-    /// Returns whether `report` shows this symptom. Lost writes and diverged keys count only above the scenario's limits.
+    /// Returns whether `report` shows this symptom. Lost writes and diverged keys count only above the
+    /// scenario's limits.
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::LostWrite => report.lost_writes > 0 && report.misses(LOSSES),
@@ -86,7 +89,8 @@ impl Symptom {
         }
     }
 
-    /// Explains what went wrong in `report` for readers who do not know the code, with the name of the check and an example.
+    /// Explains what went wrong in `report` for readers who do not know the code, with the name of the check
+    /// and an example.
     pub fn cause(self, report: &Report) -> String {
         let example = self.examples(report).first().map(|example| format!(": {example}")).unwrap_or_default();
         let check = self.judge(report).map_or_else(|| self.oracle(), |judge| judge.to_string());

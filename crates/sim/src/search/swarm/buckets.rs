@@ -7,7 +7,8 @@ use crate::internal::{Fault, Scenario};
 use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
-/// For one seed in four, gives each bucket 1 to N homes at the start and makes membership changes more likely.
+/// For one seed in four, gives each bucket 1 to N homes at the start and makes membership changes more
+/// likely.
 pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
     let buckets = pick(stream, &[1_u32, 1, 2, 3]);
     let moves = stream.between(1, 3) as u32;
@@ -39,7 +40,9 @@ pub(super) fn draw_replicas(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// For one seed in six, makes reads return only one value and lets forwarded writes arrive long after another node has applied them. Half of these seeds have exact clocks, so a client's writes must stay in order even if it does not read between them. These buckets lose concurrent writes.
+/// For one seed in six, makes reads return only one value and lets forwarded writes arrive long after another
+/// node has applied them. Half of these seeds have exact clocks, so a client's writes must stay in order even
+/// if it does not read between them. These buckets lose concurrent writes.
 pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut Scenario) {
     let late_links = pick(stream, &[2, 8]);
     let has_exact_clocks = stream.below(2) == 0;
@@ -67,7 +70,8 @@ pub(super) fn draw_one_value(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// For one seed in six, has operators change properties up to four times, each time on a random node. Some changes are simultaneous.
+/// For one seed in six, has operators change properties up to four times, each time on a random node. Some
+/// changes are simultaneous.
 pub(super) fn draw_changes(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(6) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;

@@ -30,7 +30,9 @@ pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {
     }
 }
 
-/// Returns the time within which the cluster must converge: enough for hint delivery, and for two exchanges between all homes of all partitions, because what a home receives in the first round can be new to the next home. An exchange takes several round trips, which can exceed the interval between exchanges.
+/// Returns the time within which the cluster must converge: enough for hint delivery, and for two exchanges
+/// between all homes of all partitions, because what a home receives in the first round can be new to the
+/// next home. An exchange takes several round trips, which can exceed the interval between exchanges.
 pub(super) fn settle(cluster: &ClusterSpec) -> Span {
     let pairs = u64::from(cluster.partitions) * u64::from(cluster.n.saturating_sub(1));
     let exchange = cluster.anti_entropy_interval.ns().max(100_000_000);
@@ -69,7 +71,9 @@ pub(super) fn draw_repair_mechanisms(stream: &mut Stream, cluster: &mut ClusterS
     }
 }
 
-/// For one seed in ten, makes nodes reject writes that would grow a key beyond a few hundred bytes. With data types, the store then has little more room than the merged states of all coordinators need. With plain values, the store gets no such limit.
+/// For one seed in ten, makes nodes reject writes that would grow a key beyond a few hundred bytes. With data
+/// types, the store then has little more room than the merged states of all coordinators need. With plain
+/// values, the store gets no such limit.
 pub(super) fn draw_size_limits(stream: &mut Stream, scenario: &mut Scenario) {
     /// Causal histories, clocks and request IDs do not count towards the nodes' limits.
     const UNCOUNTED_BYTES: u32 = 16 << 10;

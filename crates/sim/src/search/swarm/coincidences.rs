@@ -6,7 +6,9 @@ use crate::scenario::Span;
 use crate::simulator::nemesis::lossy_nodes;
 use crate::simulator::streams::Stream;
 
-/// Also adds coinciding faults to scenarios with stale disks and no random faults, because those reach the rarest states. Clusters that grow from one or two nodes are excluded: they must finish growing before they lose a disk.
+/// Also adds coinciding faults to scenarios with stale disks and no random faults, because those reach the
+/// rarest states. Clusters that grow from one or two nodes are excluded: they must finish growing before they
+/// lose a disk.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let coincide = tenths(pick(stream, &[0, 1, 3, 6]));
     let loses_data = scenario.all_faults().any(|fault| !lossy_nodes(fault).is_empty());

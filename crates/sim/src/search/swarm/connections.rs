@@ -1,4 +1,5 @@
-//! Runs that send their messages over the link layer of real nodes, with small limits and values that are large relative to them.
+//! Runs that send their messages over the link layer of real nodes, with small limits and values that are
+//! large relative to them.
 
 use super::small_limits::is_light;
 use super::{large_values, pick};
@@ -44,7 +45,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
             // The links of earlier releases cannot carry a value whose transfer takes longer than a request.
             let is_current = scenario.further.network.connection_version.is_none();
             scenario.further.workload.value_bytes_sigma = Some(if is_current { 2.5 } else { 1.5 });
-            // Siblings of such values would overflow a reduced queue, whereas a real queue holds many pages of hints.
+            // Siblings of such values would overflow a reduced queue, whereas a real queue holds many pages
+            // of hints.
             scenario.further.network.peer_queue_bytes_max = None;
             scenario.network.bandwidth_kib = 100 * u64::from(median) / REQUEST_BYTES * pick(stream, &[1, 4]);
         }

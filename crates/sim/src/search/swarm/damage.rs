@@ -8,7 +8,8 @@ use crate::internal::{DiskDamage, Fault, NemesisSpec, Scenario};
 use crate::scenario::{QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
-/// Damages a block on every node. One node is cut off for a while, so that many writes have only two copies when the damage occurs.
+/// Damages a block on every node. One node is cut off for a while, so that many writes have only two copies
+/// when the damage occurs.
 pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenario) {
     let nodes = stream.between(3, 5) as u32;
     resize(scenario, nodes, pick(stream, &[8, 16]));
@@ -34,7 +35,8 @@ pub(super) fn draw_blocks_everywhere(stream: &mut Stream, scenario: &mut Scenari
     keep_harmless_faults(scenario);
 }
 
-/// For one seed in eight, replaces the other kinds of data loss with disk damage, because they would otherwise use up the fault budget first.
+/// For one seed in eight, replaces the other kinds of data loss with disk damage, because they would
+/// otherwise use up the fault budget first.
 pub(super) fn draw_journals(stream: &mut Stream, scenario: &mut Scenario) {
     let may_lose_data = |nemesis: &&mut NemesisSpec| nemesis.wipe_disk + nemesis.damage_disk > 0;
     let Some(nemesis) = scenario.nemesis.as_mut().filter(may_lose_data) else { return };

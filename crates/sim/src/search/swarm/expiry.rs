@@ -6,7 +6,8 @@ use crate::internal::{Fault, Scenario};
 use crate::scenario::{ArrivalSpec, ClockSpec, ExpirySpec, KindSpec, ListingSpec, Probability, Span};
 use crate::simulator::streams::Stream;
 
-/// For one seed in six, makes values expire. Half of these seeds have exact clocks, so that no clock error excuses an early or late expiry. Independently, half of them have one clock that is off by a day.
+/// For one seed in six, makes values expire. Half of these seeds have exact clocks, so that no clock error
+/// excuses an early or late expiry. Independently, half of them have one clock that is off by a day.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(6) != 0 {
         return;

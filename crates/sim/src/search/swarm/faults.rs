@@ -41,7 +41,8 @@ pub(super) const RESTORE_CLUSTER: Weight = Weight(|nemesis| &mut nemesis.restore
 pub(super) const SET_PROPS: Weight = Weight(|nemesis| &mut nemesis.set_props, &[0, 0, 1, 2]);
 pub(super) const AFTER: Weight = Weight(|nemesis| &mut nemesis.after, &[0, 0, 3, 12]);
 
-/// The weights that are picked from a separate stream. Append new ones, so that they change no other random choice.
+/// The weights that are picked from a separate stream. Append new ones, so that they change no other random
+/// choice.
 pub(super) const FURTHER_WEIGHTS: &[Weight] = &[];
 
 pub(super) fn draw_weights(stream: &mut Stream, scenario: &mut Scenario, weights: &[Weight]) {

@@ -1,4 +1,5 @@
-//! Padding for the elements of sets and maps, so that values become large and small again, and are sent as deltas.
+//! Padding for the elements of sets and maps, so that values become large and small again, and are sent as
+//! deltas.
 
 use super::pick;
 use crate::internal::Scenario;
@@ -10,7 +11,8 @@ const ELEMENTS_MAX: u32 = 10;
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let element_bytes = pick(stream, &[3_000, 3_000, 5_000, 9_000]);
     scenario.further.workload.value_bytes = Some(element_bytes);
-    // A request without padding is about 100 bytes. Scale the bandwidth so that the links have the same headroom as without padding.
+    // A request without padding is about 100 bytes. Scale the bandwidth so that the links have the same
+    // headroom as without padding.
     scenario.network.bandwidth_kib *= u64::from(element_bytes / 100);
     let room = ELEMENTS_MAX * element_bytes;
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;

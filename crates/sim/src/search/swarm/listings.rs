@@ -5,7 +5,9 @@ use crate::internal::{Fault, Scenario};
 use crate::scenario::{ListingSpec, Span};
 use crate::simulator::streams::Stream;
 
-/// For one seed in four, has clients list keys and buckets during the run. Some buckets with fewer than N homes are later raised to N. Their existing keys are then only on the first homes until anti-entropy has copied them.
+/// For one seed in four, has clients list keys and buckets during the run. Some buckets with fewer than N
+/// homes are later raised to N. Their existing keys are then only on the first homes until anti-entropy has
+/// copied them.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let every = Span::from_ms(stream.between(50, 400));
     let at = Span::from_ms(stream.between(500, 4_000));

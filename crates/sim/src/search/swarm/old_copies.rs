@@ -1,4 +1,5 @@
-//! Histories with a stale disk that the nemesis must not generate, because it cannot prove that they lose no write.
+//! Histories with a stale disk that the nemesis must not generate, because it cannot prove that they lose no
+//! write.
 
 use cartwheel_core::Quorum;
 
@@ -9,7 +10,8 @@ use crate::internal::{Fault, Scenario};
 use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
 use crate::simulator::streams::Stream;
 
-/// A node restarts on a stale disk while it is cut off, and only then accepts writes with W = 1. It may restart again before it learns that its disk is stale.
+/// A node restarts on a stale disk while it is cut off, and only then accepts writes with W = 1. It may
+/// restart again before it learns that its disk is stale.
 pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scenario) {
     let (node, at_ms) = draw_stale_disk(stream, scenario);
     let at = Span::from_ms(at_ms);
@@ -26,7 +28,8 @@ pub(super) fn draw_unreplicated_writes(stream: &mut Stream, scenario: &mut Scena
     keep_harmless_faults(scenario);
 }
 
-/// A node restarts on a stale disk while another node also loses its data. The nodes assume W = 2, but the buckets have W = 3.
+/// A node restarts on a stale disk while another node also loses its data. The nodes assume W = 2, but the
+/// buckets have W = 3.
 pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
     let (old, at_ms) = draw_stale_disk(stream, scenario);
     set_w(scenario, Span::from_ms(1), 1, 3);
@@ -69,7 +72,9 @@ pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// A cluster of one or two nodes grows and raises N. The first node then restarts on a disk copy from before that, and accepts writes while it is cut off. With two founding members, one may have left in the meantime; if it was the second, it comes back too.
+/// A cluster of one or two nodes grows and raises N. The first node then restarts on a disk copy from before
+/// that, and accepts writes while it is cut off. With two founding members, one may have left in the
+/// meantime; if it was the second, it comes back too.
 pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(100) != 0 || scenario.workload.keys > 40 {
         return;
@@ -81,7 +86,8 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     cluster.nodes = founders;
     cluster.spares = 4 - founders;
     cluster.n = stream.between(1, founders.into()) as u8;
-    // An isolated node cannot know that others lack its tombstones, so it must be reconnected before it reaps them.
+    // An isolated node cannot know that others lack its tombstones, so it must be reconnected before it reaps
+    // them.
     cluster.reap_after = Span::from_ms(2_500);
     scenario.further.cluster.founding_wait = Some(Span::from_ms(1_000));
     let lasts = Span::from_ms(100);
@@ -90,7 +96,8 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     let at = Span::from_ms(2_500);
     faults.extend((founders + 1..=4).map(|node| Fault::Join { at, node }));
     faults.push(Fault::RaiseN { at, n: 3 });
-    // A sole founding member that left would never meet the others again: it lists only itself, and they do not contact it.
+    // A sole founding member that left would never meet the others again: it lists only itself, and they do
+    // not contact it.
     let leaving = if founders == 1 { 0 } else { stream.below(3) as u32 };
     if copied.contains(&leaving) {
         faults.push(Fault::Leave { at: Span::from_ms(5_000), node: leaving });
@@ -111,7 +118,8 @@ pub(super) fn draw_outgrown_copy(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.duration = Span::from_ms(at_ms + 3_000);
 }
 
-/// Each key has one home, and one home restarts on a stale disk. Only the writes made since that copy may be lost.
+/// Each key has one home, and one home restarts on a stale disk. Only the writes made since that copy may be
+/// lost.
 pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
     if !matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         draw_stale_disk(stream, scenario);
@@ -139,7 +147,8 @@ pub(super) fn draw_extra_faults(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// Makes all writes blind if a key's only home can be rolled back, so that losing a write cannot bring back what it replaced.
+/// Makes all writes blind if a key's only home can be rolled back, so that losing a write cannot bring back
+/// what it replaced.
 pub(super) fn make_losable_writes_blind(scenario: &mut Scenario) {
     let is_of_one = |fault: &Fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1);
     if scenario.cluster.n == 1 && scenario.cluster.nodes > 1 && scenario.fault.iter().any(is_of_one) {
@@ -150,7 +159,8 @@ pub(super) fn make_losable_writes_blind(scenario: &mut Scenario) {
     }
 }
 
-/// Replaces the listed faults with one rollback to a stale disk. Returns the node and the time of the rollback in milliseconds.
+/// Replaces the listed faults with one rollback to a stale disk. Returns the node and the time of the
+/// rollback in milliseconds.
 fn draw_stale_disk(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
     resize(scenario, stream.between(4, 6) as u32, pick(stream, &[8, 16]));
     let cluster = &mut scenario.cluster;

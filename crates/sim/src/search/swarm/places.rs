@@ -43,7 +43,9 @@ fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
     // The first zone often gets more than its share of the nodes.
     scenario.zone[0].nodes = (1..=stream.below(3) as u32).take(scenario.cluster.nodes as usize).collect();
     let min = Span::from_ms(pick(stream, &[0, 2, 10, 25]));
-    // With the short timeout of a large cluster, no reply from a distant zone would ever arrive in time. A longer timeout is no better if a get needs a second node, the one-way latency is at least the timeout, and one late reply causes a suspicion. The README documents this limit.
+    // With the short timeout of a large cluster, no reply from a distant zone would ever arrive in time. A
+    // longer timeout is no better if a get needs a second node, the one-way latency is at least the timeout,
+    // and one late reply causes a suspicion. The README documents this limit.
     let cluster = &scenario.cluster;
     let is_too_far = cluster.replica_timeout < Span::from_ms(20)
         || (cluster.r.0 != Quorum::Count(1) && cluster.replica_timeout <= min && cluster.suspect_after == 1);

@@ -50,7 +50,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// A member leaves. While its data is moving, an operator cancels the leave or adds a node. After a cancellation, the member may leave again.
+/// A member leaves. While its data is moving, an operator cancels the leave or adds a node. After a
+/// cancellation, the member may leave again.
 pub(super) fn draw_interrupted_leave(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &scenario.cluster;
     let has_spare_member = cluster.nodes > u32::from(cluster.n) && cluster.nodes <= 12;
@@ -95,7 +96,8 @@ pub(super) fn draw_operator_habits(stream: &mut Stream, scenario: &mut Scenario)
     scenario.further.cluster.reuses_names = (stream.below(3) > 0).then_some(true);
 }
 
-/// A single node grows into a cluster of three and then loses its disk. Its configuration still lists only itself.
+/// A single node grows into a cluster of three and then loses its disk. Its configuration still lists only
+/// itself.
 pub(super) fn draw_sole_founder(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(150) != 0 || scenario.workload.keys > 40 {
         return;

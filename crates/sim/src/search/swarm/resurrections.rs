@@ -5,7 +5,9 @@ use crate::internal::{NemesisSpec, Scenario};
 use crate::scenario::{Probability, Span};
 use crate::simulator::streams::Stream;
 
-/// For one seed in five, makes deleted records likely to come back: clients delete often, nodes reap tombstones early, disks lose records, and links deliver repairs after the tombstones that would supersede them are gone.
+/// For one seed in five, makes deleted records likely to come back: clients delete often, nodes reap
+/// tombstones early, disks lose records, and links deliver repairs after the tombstones that would supersede
+/// them are gone.
 pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut Scenario) {
     let soon = Span::from_ms(stream.between(20, 300));
     if stream.below(5) != 0 {
@@ -19,9 +21,12 @@ pub(super) fn draw_among_other_faults(stream: &mut Stream, scenario: &mut Scenar
     nemesis.wipe_key += 4;
 }
 
-/// For one seed in twelve, has clients delete many keys, nodes reap the tombstones early, disks lose records, and links deliver messages late. A repair may then bring an old record to a node that has already reaped its tombstone.
+/// For one seed in twelve, has clients delete many keys, nodes reap the tombstones early, disks lose records,
+/// and links deliver messages late. A repair may then bring an old record to a node that has already reaped
+/// its tombstone.
 ///
-/// Single-value buckets are excluded, because in them a forwarded delete may be applied again after its tombstone was reaped.
+/// Single-value buckets are excluded, because in them a forwarded delete may be applied again after its
+/// tombstone was reaped.
 pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scenario) {
     let soon = Span::from_ms(stream.between(20, 300));
     let every = Span::from_ms(stream.between(50, 300));
@@ -38,7 +43,8 @@ pub(super) fn draw_without_other_faults(stream: &mut Stream, scenario: &mut Scen
     scenario.workload.delete = tenths(3);
 }
 
-/// For half of the seeds, retains tombstones: for less than the age of most stale disks, for longer, or for a week.
+/// For half of the seeds, retains tombstones: for less than the age of most stale disks, for longer, or for a
+/// week.
 pub(super) fn draw_retention(stream: &mut Stream, scenario: &mut Scenario) {
     let retention = Span::from_ms(pick(stream, &[300, 2_000, 604_800_000]));
     scenario.further.cluster.tombstone_retention = (stream.below(2) == 0).then_some(retention);

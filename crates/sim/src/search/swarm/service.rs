@@ -1,4 +1,5 @@
-//! Runs in which no data is lost but requests may still fail: disk queues under open-loop load, and slow links.
+//! Runs in which no data is lost but requests may still fail: disk queues under open-loop load, and slow
+//! links.
 
 use super::cluster::settle;
 use super::shapes::keep_harmless_faults;
@@ -22,7 +23,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// Gives the scenario a small cluster with the default quorums, and background work that suits slow disks and links.
+/// Gives the scenario a small cluster with the default quorums, and background work that suits slow disks and
+/// links.
 pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, request_timeout: Span) {
     let ClusterSpec {
         read_policy, hedge_after, suspect_after, last_write_wins, digest_reply_bytes_min, ..
@@ -48,7 +50,8 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, r
     scenario.expiry = None;
 }
 
-/// Some or all disks stall under a steady load, which then continues. The disks are slow, so that few requests are needed to saturate them.
+/// Some or all disks stall under a steady load, which then continues. The disks are slow, so that few
+/// requests are needed to saturate them.
 fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
     draw_plain_cluster(stream, scenario, Span::from_ms(2_000));
     let nodes = scenario.cluster.nodes;

@@ -1,4 +1,5 @@
-//! Clusters and histories that the other generators would almost never produce. The expensive ones are rare and short.
+//! Clusters and histories that the other generators would almost never produce. The expensive ones are rare
+//! and short.
 
 use cartwheel_core::Quorum;
 
@@ -92,7 +93,9 @@ fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
     });
 }
 
-/// An operator rolls the whole cluster back while its clients keep their contexts. These runs have no membership or property changes, which the operator would have to repeat, and no disk losses, after which the operator would have to choose different copies.
+/// An operator rolls the whole cluster back while its clients keep their contexts. These runs have no
+/// membership or property changes, which the operator would have to repeat, and no disk losses, after which
+/// the operator would have to choose different copies.
 fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
     let copied_ms = stream.between(1_000, 2_500);
     let lasts = Span::from_ms(stream.between(10, 500));
@@ -147,7 +150,8 @@ pub(super) fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, r
     scenario.listing = None;
 }
 
-/// The cluster has more nodes than fit in a 32-bit mask, and W of them are cut off from the rest. A put has enough time to try all the others.
+/// The cluster has more nodes than fit in a 32-bit mask, and W of them are cut off from the rest. A put has
+/// enough time to try all the others.
 fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
     let nodes = stream.between(33, 40) as u32;
     let duration = Span::from_ms(5_000);
@@ -168,7 +172,8 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
     });
 }
 
-/// Clients write thousands of keys, and background work is so slow that repairs take far longer than its timers.
+/// Clients write thousands of keys, and background work is so slow that repairs take far longer than its
+/// timers.
 fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
     resize(scenario, u32::from(scenario.cluster.n).max(3), 8);
     write_busily(scenario, Span::from_ms(3_500), stream.between(2_000, 4_000) as u32, 1_000.0);

@@ -1,4 +1,5 @@
-//! Low limits on what keys and nodes remember, and a few runs that use one key thousands of times. A short run then reaches states that a real key reaches only after years.
+//! Low limits on what keys and nodes remember, and a few runs that use one key thousands of times. A short
+//! run then reaches states that a real key reaches only after years.
 
 use super::shapes::{has_rollback, write_busily};
 use super::{large_values, pick};
@@ -14,7 +15,8 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     keys.puts_remembered_max = pick(stream, &[None, None, None, Some(8), Some(64)]);
 }
 
-/// The threshold for a large value is part of the formats and cannot be lowered, so this enlarges the elements instead.
+/// The threshold for a large value is part of the formats and cannot be lowered, so this enlarges the
+/// elements instead.
 pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
     let has_elements =
         matches!(scenario.workload.kind, KindSpec::DataTypes { of: TypeSpec::Set | TypeSpec::Map, .. });

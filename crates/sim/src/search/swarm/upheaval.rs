@@ -9,7 +9,8 @@ use crate::internal::{DiskDamage, Fault, Scenario};
 use crate::scenario::{QuorumSpec, Span};
 use crate::simulator::streams::Stream;
 
-/// A node that has left rejoins under the same name. Meanwhile N is raised, an operator may cancel that, and W - 1 nodes lose data.
+/// A node that has left rejoins under the same name. Meanwhile N is raised, an operator may cancel that, and
+/// W - 1 nodes lose data.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(80) != 0 || scenario.workload.keys > 150 || scenario.disk.device.is_some() {
         return;

@@ -1,4 +1,5 @@
-//! Re-randomizing some settings of an existing scenario. Every value of these settings is valid in any scenario.
+//! Re-randomizing some settings of an existing scenario. Every value of these settings is valid in any
+//! scenario.
 
 use super::cluster::{draw_digest_replies, settle};
 use super::small_limits::is_light;

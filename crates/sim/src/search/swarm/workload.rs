@@ -86,7 +86,8 @@ pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wante
     scenario.nemesis.get_or_insert_default().set_props = 0;
 }
 
-/// Generates custom timeouts, colliding request IDs, wrong or missing contexts, and listings at the end of the run.
+/// Generates custom timeouts, colliding request IDs, wrong or missing contexts, and listings at the end of
+/// the run.
 pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario) {
     let between = |weight, min, max| Share {
         weight,

@@ -1,8 +1,12 @@
 //! Per-event random seeds for messages, client requests and disk operations.
 //!
-//! A random stream yields its numbers in order. If a link used a stream, removing one message would change the numbers of all later ones. Failures that depend on a rare coincidence would then disappear, and no run could be shrunk.
+//! A random stream yields its numbers in order. If a link used a stream, removing one message would change
+//! the numbers of all later ones. Failures that depend on a rare coincidence would then disappear, and no run
+//! could be shrunk.
 //!
-//! Instead, an event's numbers depend only on the event itself. For a message, that means its link, its kind, its key, the tenth of a second in which it is sent, and the number of similar messages in that interval. Disk operations and client requests work the same way. Unrelated events can be added or removed freely.
+//! Instead, an event's numbers depend only on the event itself. For a message, that means its link, its kind,
+//! its key, the tenth of a second in which it is sent, and the number of similar messages in that interval.
+//! Disk operations and client requests work the same way. Unrelated events can be added or removed freely.
 
 use cartwheel_core::Key;
 
@@ -43,7 +47,8 @@ pub enum DiskWork {
     ScanExpired,
 }
 
-/// The subject of an event, such as the key of a message. Events without a particular subject share [`Subject::NONE`].
+/// The subject of an event, such as the key of a message. Events without a particular subject share
+/// [`Subject::NONE`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Subject(u64);
 
@@ -79,7 +84,9 @@ pub struct EventSeeds {
 }
 
 impl EventSeeds {
-    /// The length of an interval, within which equal events differ only by their order. With longer intervals, more messages about a key would affect each other's numbers. With shorter ones, the numbers would be more sensitive to timing.
+    /// The length of an interval, within which equal events differ only by their order. With longer
+    /// intervals, more messages about a key would affect each other's numbers. With shorter ones, the numbers
+    /// would be more sensitive to timing.
     const INTERVAL_NS: u64 = 100_000_000;
 
     pub fn new(streams: Streams) -> Self {
@@ -96,7 +103,8 @@ impl EventSeeds {
 
     /// Returns the seed for a reply of type `kind` to the request whose seed is `request`.
     ///
-    /// The seed is independent of the time of the reply, because that time depends on everything else that the node did.
+    /// The seed is independent of the time of the reply, because that time depends on everything else that
+    /// the node did.
     pub fn reply_seed(&mut self, now_ns: u64, request: EventSeed, kind: u8) -> EventSeed {
         let event = mix(request.0, u64::from(kind));
         self.next_seed(now_ns, event)
@@ -146,7 +154,8 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            /// Removing all events about one subject does not change the numbers of other events on the same link.
+            /// Removing all events about one subject does not change the numbers of other events on the same
+            /// link.
             fn without_one_subject_the_others_keep_their_numbers(events: Vec<(u16, bool, u8)>, left_out: u8) -> bool {
                 let mut events: Vec<_> = events.into_iter().map(|(at, back, subject)| (at, back, subject % 4)).collect();
                 events.sort_by_key(|(at, ..)| *at);

@@ -10,10 +10,12 @@ const SOON_NS: u64 = 50_000_000;
 /// The capacity of [`Queue::soon`]. Additional events go to the heap.
 const SOON_EVENTS_MAX: usize = 32;
 
-/// A queue of future events of type `E`. The heap moves only small entries, while the events stay in place. Functions that move an event are inlined to avoid an extra copy.
+/// A queue of future events of type `E`. The heap moves only small entries, while the events stay in place.
+/// Functions that move an event are inlined to avoid an extra copy.
 #[derive(Debug)]
 pub struct Queue<E> {
-    /// Events that are due soon, earliest last. Most events are, and a short list orders them faster than the heap.
+    /// Events that are due soon, earliest last. Most events are, and a short list orders them faster than the
+    /// heap.
     soon: Vec<Entry>,
     heap: BinaryHeap<Reverse<Entry>>,
     /// The time of the last event popped.
@@ -22,7 +24,8 @@ pub struct Queue<E> {
     seq: u64,
 }
 
-/// An event's time (64 bits), sequence number (40) and slot in [`Queue::events`] (24), packed into one integer.
+/// An event's time (64 bits), sequence number (40) and slot in [`Queue::events`] (24), packed into one
+/// integer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry(u128);
 

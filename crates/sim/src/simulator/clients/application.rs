@@ -1,4 +1,5 @@
-//! Support for replacing a scenario's workload with an application's visits. `cartwheel-app` is built on this.
+//! Support for replacing a scenario's workload with an application's visits. `cartwheel-app` is built on
+//! this.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,7 +40,8 @@ pub trait Application {
     /// Returns the function that extracts the index entries of a value.
     fn indexer(&self) -> Indexer;
 
-    /// Returns whether the application is busy. The settling period starts only once it is idle, so it must bound its visits itself.
+    /// Returns whether the application is busy. The settling period starts only once it is idle, so it must
+    /// bound its visits itself.
     fn is_busy(&self) -> bool;
 
     fn handle(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput);
@@ -66,7 +68,9 @@ pub enum Link {
     Cut,
 }
 
-/// Runs `application` against the cluster and faults of `scenario`, which must come from [`Scenario::for_application`]. Returns the report, and an explicit scenario that lists all visits and faults of the run.
+/// Runs `application` against the cluster and faults of `scenario`, which must come from
+/// [`Scenario::for_application`]. Returns the report, and an explicit scenario that lists all visits and
+/// faults of the run.
 pub fn run<'a>(
     scenario: &'a Scenario,
     seed: u64,
@@ -125,7 +129,8 @@ pub(crate) struct Host<'a> {
     has_converged: bool,
 }
 
-/// An application's handle to the run. Clients and nodes are numbered from 0. All results arrive later, as an [`AppInput`].
+/// An application's handle to the run. Clients and nodes are numbered from 0. All results arrive later, as an
+/// [`AppInput`].
 pub struct Cluster<'s, 'a>(&'s mut Simulator<'a>);
 
 impl Cluster<'_, '_> {
@@ -142,7 +147,8 @@ impl Cluster<'_, '_> {
         self.0.nodes[NodeIndex::new(node)].status()
     }
 
-    /// Returns whether all running members are serving requests, and agree on the bucket types and properties.
+    /// Returns whether all running members are serving requests, and agree on the bucket types and
+    /// properties.
     pub fn is_ready(&self) -> bool {
         let mut founders = (0..self.0.scenario.cluster.nodes).filter_map(|node| self.status(node));
         founders.all(|status| status.serves()) && self.0.nodes.cluster_states_agree()
@@ -150,7 +156,10 @@ impl Cluster<'_, '_> {
 
     /// Returns whether this bucket type is active on any running node.
     pub fn has_type(&self, name: &[u8]) -> bool {
-        self.0.nodes.iter().any(|process| process.status().is_some_and(|status| status.cluster().has_type(name)))
+        self.0
+            .nodes
+            .iter()
+            .any(|process| process.status().is_some_and(|status| status.cluster().has_type(name)))
     }
 
     /// Schedules a client's next visit.
@@ -206,7 +215,8 @@ impl Cluster<'_, '_> {
         timeout: Option<Duration>,
     ) -> CallId {
         let simulator = &mut *self.0;
-        let timeout = timeout.map(|duration| Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)));
+        let timeout =
+            timeout.map(|duration| Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)));
         let sent = OutgoingRequest { node: node as usize, request, key, op, crash_after: None, timeout };
         let attempt = simulator.clients.begin_application_attempt(client, simulator.agenda.now(), sent);
         let call = simulator.send_request(client, attempt.request.clone());
@@ -214,7 +224,8 @@ impl Cluster<'_, '_> {
         call
     }
 
-    /// Like [`execute`](Self::execute), for a [get on which a write depends](cartwheel_core::internal::Input::GetForWrite).
+    /// Like [`execute`](Self::execute), for a [get on which a write
+    /// depends](cartwheel_core::internal::Input::GetForWrite).
     pub fn get_for_write(
         &mut self,
         ticket: Ticket,
@@ -255,7 +266,8 @@ impl Cluster<'_, '_> {
     }
 }
 
-/// Returns whether `op` is unconditional. Only such a write must succeed whenever W nodes are reachable, because any other may have to read first.
+/// Returns whether `op` is unconditional. Only such a write must succeed whenever W nodes are reachable,
+/// because any other may have to read first.
 fn is_unconditional(op: &ClientOp) -> bool {
     match op {
         ClientOp::Put { options, .. } => options.condition.is_none(),
@@ -283,16 +295,21 @@ impl<'a> Simulator<'a> {
     }
 
     pub fn is_application_busy(&self) -> bool {
-        self.host.as_ref().and_then(|host| host.application.as_ref()).is_some_and(|application| application.is_busy())
+        self.host
+            .as_ref()
+            .and_then(|host| host.application.as_ref())
+            .is_some_and(|application| application.is_busy())
     }
 
-    /// Returns whether the cluster still has time to settle at `at_ns`, because the application was recently active.
+    /// Returns whether the cluster still has time to settle at `at_ns`, because the application was recently
+    /// active.
     pub fn has_application_delayed_settling(&self, at_ns: u64) -> bool {
         let is_recent = |host: &Host<'_>| at_ns <= host.last_input_ns + self.scenario.settle.ns();
         self.is_application_busy() || self.host.as_deref().is_some_and(is_recent)
     }
 
-    /// Notifies the application of convergence, once. Returns `true` if it had already been notified, because the final reads must follow its last writes.
+    /// Notifies the application of convergence, once. Returns `true` if it had already been notified, because
+    /// the final reads must follow its last writes.
     pub fn finish_application(&mut self) -> bool {
         let is_new = self.host.as_mut().is_some_and(|host| !std::mem::replace(&mut host.has_converged, true));
         if is_new {

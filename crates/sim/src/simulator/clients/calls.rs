@@ -1,6 +1,7 @@
 //! Calls to nodes that are awaiting a response.
 //!
-//! A client times out only if its node is paused or a message is lost. Otherwise the node responds in time, or the connection breaks.
+//! A client times out only if its node is paused or a message is lost. Otherwise the node responds in time,
+//! or the connection breaks.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! What a failed attempt would have needed to succeed, as input for the availability checkers. They use the error itself only in their messages.
+//! What a failed attempt would have needed to succeed, as input for the availability checkers. They use the
+//! error itself only in their messages.
 
 use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation};
 use cartwheel_core::bucket::EffectiveProps;
@@ -70,7 +71,8 @@ impl Simulator<'_> {
         }
     }
 
-    /// Records a failed conditional put. It starts with a get that cannot be a sloppy read, so it must succeed only if all homes can answer that get.
+    /// Records a failed conditional put. It starts with a get that cannot be a sloppy read, so it must
+    /// succeed only if all homes can answer that get.
     fn note_failed_conditional_put(&mut self, call: &Call, failure: Failure, error: Option<&ClientError>) {
         let notfound_ok =
             self.nodes[call.node].status().map(|status| status.effective_props_of_key(&call.key).notfound_ok);
@@ -97,11 +99,13 @@ impl Simulator<'_> {
         let status =
             nodes[call.node].status().or_else(|| nodes.iter().find_map(|process| process.status()))?;
         let needs = needs_of(&status, key, &request.op)?;
-        // If the bucket properties or the ring changed in the meantime, the node may have used either version.
+        // If the bucket properties or the ring changed in the meantime, the node may have used either
+        // version.
         let needs = [call.needs.unwrap_or(needs), needs];
         let most = |of: fn(&Needs) -> u8| of(&needs[0]).max(of(&needs[1]));
         let cluster = status.cluster();
-        // A node that is down still counts as a member. One that is running but not serving has left, or is not ready.
+        // A node that is down still counts as a member. One that is running but not serving has left, or is
+        // not ready.
         let is_member = |node: NodeIndex| {
             cluster.is_active(node.id()) && nodes[node].status().is_none_or(|status| status.serves())
         };

@@ -1,4 +1,6 @@
-//! Simulated clients that list all keys of a bucket, or all buckets. During the fault phase, listings start at regular intervals. Once the cluster has converged, everything is listed one last time. `oracle/listing.rs` checks the results.
+//! Simulated clients that list all keys of a bucket, or all buckets. During the fault phase, listings start
+//! at regular intervals. Once the cluster has converged, everything is listed one last time.
+//! `oracle/listing.rs` checks the results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +31,8 @@ pub(crate) struct Listings {
     final_round: Option<FinalRound>,
 }
 
-/// The final round, which lists each bucket and the buckets themselves, retrying each listing until it succeeds.
+/// The final round, which lists each bucket and the buckets themselves, retrying each listing until it
+/// succeeds.
 #[derive(Debug, Default)]
 struct FinalRound {
     /// The numbers of the listings that have not succeeded yet.
@@ -108,7 +111,8 @@ impl Listings {
         clients: &Clients,
         reads: &FinalReads,
     ) -> Vec<cartwheel_check::Listing> {
-        // A listing queries only one home per key, so it may differ from a get if no mechanism makes the homes converge.
+        // A listing queries only one home per key, so it may differ from a get if no mechanism makes the
+        // homes converge.
         let is_comparable = reads.are_complete() && scenario.cluster.converges();
         let Some(round) = self.final_round.as_ref().filter(|_| is_comparable) else {
             return Vec::new();
@@ -136,7 +140,8 @@ impl Listings {
     }
 }
 
-/// Returns the query for listing `number`. The queries cycle through the keys of each bucket, and then the buckets.
+/// Returns the query for listing `number`. The queries cycle through the keys of each bucket, and then the
+/// buckets.
 pub fn query(scenario: &Scenario, number: u64) -> Query {
     let number = number % queries(scenario);
     if number == u64::from(scenario.workload.buckets) {

@@ -1,4 +1,5 @@
-//! The final reads: one read of every key that clients wrote, after the cluster has converged. They are the checkers' only view of the final state.
+//! The final reads: one read of every key that clients wrote, after the cluster has converged. They are the
+//! checkers' only view of the final state.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

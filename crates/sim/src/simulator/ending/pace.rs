@@ -1,6 +1,7 @@
 //! Pacing of the simulator's own reads, so that they never overload the cluster under test.
 //!
-//! Reads are sent in consecutive rounds. The round size doubles while the reads are about as fast as in the fastest round, and halves otherwise.
+//! Reads are sent in consecutive rounds. The round size doubles while the reads are about as fast as in the
+//! fastest round, and halves otherwise.
 
 use std::collections::BTreeSet;
 

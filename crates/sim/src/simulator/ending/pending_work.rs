@@ -31,7 +31,8 @@ pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> i
     of_nodes.chain(changes_in_flight(agenda, nodes)).chain(disagree)
 }
 
-/// Describes the in-flight messages that can still change data or membership. Their senders may have long forgotten them.
+/// Describes the in-flight messages that can still change data or membership. Their senders may have long
+/// forgotten them.
 fn changes_in_flight(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
     let scheduled = agenda.iter().filter_map(|(due_ns, event)| {
         let (what, to) = match event {
@@ -74,8 +75,14 @@ fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
     if is_live(&status.node()) { failed.len() } else { 0 }
 }
 
-/// Returns the wall time that `process` will use shortly before the convergence deadline. A node that had reason to doubt the time may assign a later expiry.
-fn wall_time_near_deadline(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes, process: &Process) -> WallTime {
+/// Returns the wall time that `process` will use shortly before the convergence deadline. A node that had
+/// reason to doubt the time may assign a later expiry.
+fn wall_time_near_deadline(
+    scenario: &Scenario,
+    agenda: &Agenda,
+    nodes: &Nodes,
+    process: &Process,
+) -> WallTime {
     let remaining = nodes.iter().filter(|other| !other.is_gone());
     let settle_ns = scenario.settle.ns();
     let end_ns = scenario.duration.ns().saturating_add(settle_ns - settle_ns / 8).max(agenda.now());
@@ -96,7 +103,8 @@ fn work_of(
 ) -> impl Iterator<Item = String> + use<> {
     let work = process.status().map(|status| {
         let cluster = &scenario.cluster;
-        // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale copy of its disk.
+        // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
+        // copy of its disk.
         let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
         // A tombstone may have to wait several times.
         let is_brief = |retention| retention <= scenario.settle.duration() / 8;

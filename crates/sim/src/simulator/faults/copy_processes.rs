@@ -1,6 +1,9 @@
 //! Copy processes: second processes that have the name of a running node, and run on a copy of its disk.
 //!
-//! Like the driver of a real node, peers use [`PeerAdmission`] to accept only one of the two processes. While they hear from the original, they reject the copy, which must do no harm. If the original has been silent for too long, a peer accepts the copy. The node then continues on the copy's disk, as if a stale disk had been restored, because the oracles track only one disk per node.
+//! Like the driver of a real node, peers use [`PeerAdmission`] to accept only one of the two processes. While
+//! they hear from the original, they reject the copy, which must do no harm. If the original has been silent
+//! for too long, a peer accepts the copy. The node then continues on the copy's disk, as if a stale disk had
+//! been restored, because the oracles track only one disk per node.
 
 use std::collections::BTreeMap;
 
@@ -121,7 +124,8 @@ impl CopyProcesses {
         copy.map(|copy| copy.disk)
     }
 
-    /// Connects the copy process to `peer`, which accepts only one process per node. Returns `None` if `peer` is unreachable.
+    /// Connects the copy process to `peer`, which accepts only one process per node. Returns `None` if `peer`
+    /// is unreachable.
     pub fn connect(
         &mut self,
         now_ns: u64,
@@ -186,7 +190,8 @@ impl CopyProcesses {
         self.execute_outputs(agenda, nodes, of, outbox);
     }
 
-    /// Executes the outputs of a copy process. Messages only trigger connections, and storage requests never complete.
+    /// Executes the outputs of a copy process. Messages only trigger connections, and storage requests never
+    /// complete.
     fn execute_outputs(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex, mut outbox: Outbox) {
         let mut receivers = Vec::new();
         for output in outbox.drain() {

@@ -112,9 +112,11 @@ impl Simulator<'_> {
         self.start(node);
     }
 
-    /// Snapshots the disks of all running nodes for faults that restore a stale disk, and schedules the next snapshots.
+    /// Snapshots the disks of all running nodes for faults that restore a stale disk, and schedules the next
+    /// snapshots.
     pub fn copy_disks(&mut self) {
-        /// The minimum time for which snapshots are kept. The nemesis needs only newer ones, but damage can expose versions this old.
+        /// The minimum time for which snapshots are kept. The nemesis needs only newer ones, but damage can
+        /// expose versions this old.
         const KEPT_NS_MIN: u64 = 30_000_000_000;
         let back = |fault: &Fault| match fault {
             Fault::RestoreDisk { back, .. }

@@ -1,4 +1,5 @@
-//! A log of which faults took effect. A run proves nothing about a fault that never did, so the report lists those.
+//! A log of which faults took effect. A run proves nothing about a fault that never did, so the report lists
+//! those.
 
 use crate::explanation::trace::describe;
 use crate::internal::{Fault, FaultKind, Scenario};
@@ -47,7 +48,8 @@ impl FaultLog {
         Origin(index)
     }
 
-    /// Returns the origin for a nemesis fault. A kind without a weight can still be generated as a follow-up fault, but has no entry in the log.
+    /// Returns the origin for a nemesis fault. A kind without a weight can still be generated as a follow-up
+    /// fault, but has no entry in the log.
     pub fn drawn(&self, kind: FaultKind) -> Origin {
         let is_of_kind = |entry: &Entry| matches!(entry.source, Source::Drawn(other, _) if other == kind);
         Origin(self.0.iter().position(is_of_kind).unwrap_or(usize::MAX))

@@ -1,6 +1,9 @@
-//! Detection of when the cluster has recovered from its data losses. From then on, it must survive as many losses again.
+//! Detection of when the cluster has recovered from its data losses. From then on, it must survive as many
+//! losses again.
 //!
-//! Clients keep writing, so the homes of all keys are hardly ever in sync at the same moment. It is enough that each key's homes have been in sync at some point since the last loss, because later writes were acknowledged by W healthy disks.
+//! Clients keep writing, so the homes of all keys are hardly ever in sync at the same moment. It is enough
+//! that each key's homes have been in sync at some point since the last loss, because later writes were
+//! acknowledged by W healthy disks.
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;

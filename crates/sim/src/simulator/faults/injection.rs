@@ -37,11 +37,14 @@ impl Simulator<'_> {
         }
     }
 
-    /// Takes a census for the nemesis, which never targets nodes that have left the cluster but are still running.
+    /// Takes a census for the nemesis, which never targets nodes that have left the cluster but are still
+    /// running.
     fn census(&self) -> Census {
         let now_ns = self.agenda.now();
         let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
-        let is_steady = |process: &Process| process.node.is_some() && process.downtime.is_steady(now_ns) && !process.is_gone();
+        let is_steady = |process: &Process| {
+            process.node.is_some() && process.downtime.is_steady(now_ns) && !process.is_gone()
+        };
         self.faults.census(now_ns, existing.map(|(process, node)| (node, is_steady(process))))
     }
 
@@ -201,7 +204,8 @@ impl Simulator<'_> {
             if self.host.is_some() {
                 continue;
             }
-            // Otherwise, a value written under a clock that was far ahead would not expire before the run ends.
+            // Otherwise, a value written under a clock that was far ahead would not expire before the run
+            // ends.
             let behind_us =
                 self.oracle.expiry.latest_wall.0.saturating_sub(process.clock.read(self.agenda.now()).wall.0);
             process.clock.jump(behind_us as i64);

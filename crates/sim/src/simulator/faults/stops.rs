@@ -1,4 +1,5 @@
-//! Stopping nodes: individually, or all together as in a power cut or when an operator copies or restores the cluster.
+//! Stopping nodes: individually, or all together as in a power cut or when an operator copies or restores the
+//! cluster.
 
 use std::sync::Arc;
 
@@ -79,7 +80,8 @@ impl Simulator<'_> {
         Ok(())
     }
 
-    /// Restores the copies while all nodes are down. A node without a copy had not joined yet, and stays off unless it is listed in `empty`.
+    /// Restores the copies while all nodes are down. A node without a copy had not joined yet, and stays off
+    /// unless it is listed in `empty`.
     fn undo_since_copies(&mut self, copies: Vec<(NodeIndex, (u64, Disk))>, empty: &[u32]) {
         let copied_ns = copies.iter().map(|(_, (taken_ns, _))| *taken_ns).min().unwrap_or(self.agenda.now());
         self.faults.rollbacks.push(Rollback { copied_ns, at_ns: self.agenda.now() });

@@ -129,7 +129,8 @@ pub(crate) trait FaultTarget {
         self.keep_down(node, has_stopped, lasts)
     }
 
-    /// Schedules the restart of a node that a fault has just stopped. If it was already down, it restarts when the later of the two faults ends.
+    /// Schedules the restart of a node that a fault has just stopped. If it was already down, it restarts
+    /// when the later of the two faults ends.
     fn keep_down(&mut self, node: NodeIndex, has_stopped: bool, lasts: Span) -> Strike {
         let now_ns = self.now_ns();
         let until_ns = now_ns.saturating_add(lasts.ns());
@@ -142,7 +143,8 @@ pub(crate) trait FaultTarget {
         if has_stopped || is_longer { Ok(()) } else { NODE_IS_DOWN }
     }
 
-    /// Pauses a node, at most until all faults end, and returns the time added to its pause. Its events are deferred in the meantime.
+    /// Pauses a node, at most until all faults end, and returns the time added to its pause. Its events are
+    /// deferred in the meantime.
     fn pause(&mut self, node: NodeIndex, lasts: Span) -> Result<u64, &'static str> {
         if !self.is_running(node) {
             NODE_IS_DOWN?;

@@ -1,4 +1,5 @@
-//! Faults triggered by protocol events. Randomly timed faults rarely hit the moment between a node's making a commitment and its next action.
+//! Faults triggered by protocol events. Randomly timed faults rarely hit the moment between a node's making a
+//! commitment and its next action.
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Event as CoreEvent, Message, Output};
@@ -70,7 +71,8 @@ impl Faults {
         self.aimed.iter().any(|aimed| aimed.event == Trigger::Healed)
     }
 
-    /// Releases a fault that is waiting for the cluster to heal, if it has. Only one is released, because the cluster must heal again before the next.
+    /// Releases a fault that is waiting for the cluster to heal, if it has. Only one is released, because the
+    /// cluster must heal again before the next.
     pub fn check_healing(
         &mut self,
         agenda: &mut Agenda,

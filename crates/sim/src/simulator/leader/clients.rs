@@ -51,9 +51,9 @@ impl Run<'_> {
     pub(super) fn begin_visit(&mut self, client: usize) {
         if !self.is_fault_phase() && !self.clients.has_late_visit(client, self.now_ns) {
             let observer = &mut self.observers.on_operation;
-            return self
-                .clients
-                .end_visits(client, self.now_ns, &mut |row| observer.iter_mut().for_each(|observe| observe(row)));
+            return self.clients.end_visits(client, self.now_ns, &mut |row| {
+                observer.iter_mut().for_each(|observe| observe(row))
+            });
         }
         let ask = self.clients.begin(client, self.now_ns);
         self.begin_attempt(client, ask.crash_after.map(Span::ns));
@@ -71,7 +71,8 @@ impl Run<'_> {
         self.calls.insert(call, Call { request: Rc::clone(&request), node, has_reached_node: false, seed });
         let [distance, _] = self.network.sites.round_trip(client, ask.node);
         let latency_ns = self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
-        // As in the leaderless design, a lost request with a long timeout fails soon after all faults have ended.
+        // As in the leaderless design, a lost request with a long timeout fails soon after all faults have
+        // ended.
         let latest_ns =
             call_expires_ns(self.scenario, self.scenario.duration.ns().max(self.now_ns + latency_ns), None);
         let expires_ns = call_expires_ns(self.scenario, self.now_ns + latency_ns, ask.timeout).min(latest_ns);
@@ -157,7 +158,8 @@ impl Run<'_> {
     }
 }
 
-/// Converts an outcome to a response of Cartwheel's core, the only kind that clients understand. A record becomes a single sibling whose dot holds its version.
+/// Converts an outcome to a response of Cartwheel's core, the only kind that clients understand. A record
+/// becomes a single sibling whose dot holds its version.
 pub(super) fn answer(outcome: &Outcome) -> Answer {
     let actor = Actor { node: NodeIndex::FIRST.id(), store: StoreId(0), boot: 0, sequence: 0 };
     let version = |record: &Rc<Record>| Version {

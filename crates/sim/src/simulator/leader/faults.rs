@@ -120,7 +120,8 @@ impl FaultTarget for Run<'_> {
         self.meter.count(counter);
     }
 
-    /// Stops a node. The power can also fail after a kill, which leaves unsynced writes in the machine's memory.
+    /// Stops a node. The power can also fail after a kill, which leaves unsynced writes in the machine's
+    /// memory.
     fn stop(&mut self, node: NodeIndex, stop: Stop) -> bool {
         let process = &mut self.nodes[node.position()];
         let was_running = std::mem::take(&mut process.is_running);

@@ -25,7 +25,8 @@ pub struct Group {
 }
 
 impl Groups {
-    /// Builds the groups. Each group's first leader is the home that leads the fewest groups so far, with ties going to the lowest number.
+    /// Builds the groups. Each group's first leader is the home that leads the fewest groups so far, with
+    /// ties going to the lowest number.
     pub fn of(scenario: &Scenario, streams: Streams) -> Self {
         let ring = scenario.first_ring_of_run(streams);
         let mut groups = Vec::new();

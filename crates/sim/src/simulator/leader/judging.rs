@@ -1,4 +1,5 @@
-//! The end of a run: comparing the replicas with each other and with the clients' responses, and building the report.
+//! The end of a run: comparing the replicas with each other and with the clients' responses, and building the
+//! report.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +29,10 @@ impl Run<'_> {
         let counts = self.counters();
         let mut report = Report {
             judgement,
-            oracles: Promise::ALL.iter().map(|promise| (promise.to_string(), not_checked(OTHER_DESIGN))).collect(),
+            oracles: Promise::ALL
+                .iter()
+                .map(|promise| (promise.to_string(), not_checked(OTHER_DESIGN)))
+                .collect(),
             build: crate::BUILD.into(),
             missed_faults: self.faults.log.missed_faults(),
             scenario: self.scenario.name.clone(),
@@ -102,7 +106,8 @@ impl Run<'_> {
         diverged
     }
 
-    /// Checks how many times each write took effect in its group's final log. Returns the lost writes and the verdicts.
+    /// Checks how many times each write took effect in its group's final log. Returns the lost writes and the
+    /// verdicts.
     fn judge_writes(&self) -> (Violations, Judgement) {
         let mut judgement = Judgement::default();
         judgement.guarantees.extend(Guarantee::ALL.map(|guarantee| (guarantee, not_checked(OTHER_DESIGN))));

@@ -1,6 +1,7 @@
 //! A replica's log, in two versions: as its process sees it, and as it would be after a power failure.
 //!
-//! `omnipaxos` treats every write as immediately durable, so the replica must hold back anything that depends on a write until it is synced.
+//! `omnipaxos` treats every write as immediately durable, so the replica must hold back anything that depends
+//! on a write until it is synced.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -29,7 +30,8 @@ struct Acceptor {
     entries: Vec<Command>,
     promise: Option<Ballot>,
     accepted_round: Option<Ballot>,
-    /// The decided index. A replica can relearn it, so changing it needs no sync and does not count as a write.
+    /// The decided index. A replica can relearn it, so changing it needs no sync and does not count as a
+    /// write.
     decided: usize,
     writes: u64,
 }

@@ -70,12 +70,16 @@ impl Message {
                 label(2, *traffic, bytes, [call.0, outcome.version()])
             }
             Self::Elected(ballot) => label(3, Traffic::Gossip, 0, [ballot.n.into(), 0]),
-            Self::AskIfLeader(question) => Label { leg: Leg::Read, ..label(6, Traffic::Gets, 0, [question.call.0, 0]) },
+            Self::AskIfLeader(question) => {
+                Label { leg: Leg::Read, ..label(6, Traffic::Gets, 0, [question.call.0, 0]) }
+            }
             Self::StillLeader(question) => {
                 Label { leg: Leg::Response, ..label(7, Traffic::Gets, 0, [question.call.0, 0]) }
             }
             Self::Paxos(Paxos::BLE(heartbeat)) => match &heartbeat.msg {
-                HeartbeatMsg::Request(request) => label(4, Traffic::FailureDetection, 0, [request.round.into(), 0]),
+                HeartbeatMsg::Request(request) => {
+                    label(4, Traffic::FailureDetection, 0, [request.round.into(), 0])
+                }
                 HeartbeatMsg::Reply(reply) => {
                     label(5, Traffic::FailureDetection, 0, [reply.round.into(), reply.leader.n.into()])
                 }
@@ -89,9 +93,13 @@ fn label_of_log(message: &PaxosMsg<Command>) -> Label {
     let (kind, leg, ballot, index, entries): (_, _, _, _, &[Command]) = match message {
         PaxosMsg::PrepareReq(body) => (10, Leg::Other, body.n, 0, &[]),
         PaxosMsg::Prepare(body) => (11, Leg::Other, body.n, body.accepted_idx, &[]),
-        PaxosMsg::Promise(body) => {
-            (12, Leg::Other, body.n, body.accepted_idx, body.log_sync.as_ref().map_or(&[], |sync| &sync.suffix))
-        }
+        PaxosMsg::Promise(body) => (
+            12,
+            Leg::Other,
+            body.n,
+            body.accepted_idx,
+            body.log_sync.as_ref().map_or(&[], |sync| &sync.suffix),
+        ),
         PaxosMsg::AcceptSync(body) => (13, Leg::Write, body.n, body.decided_idx, &body.log_sync.suffix),
         PaxosMsg::AcceptDecide(body) => (14, Leg::Write, body.n, body.decided_idx, &body.entries),
         PaxosMsg::Accepted(body) => (15, Leg::Ack, body.n, body.accepted_idx, &[]),
@@ -147,7 +155,9 @@ impl Run<'_> {
         }
     }
 
-    /// Delivers a log message. `omnipaxos` needs these in order, but the network can reorder them. So each one also carries the earlier ones still in flight, much as a Raft leader resends unacknowledged entries, and no message waits for another.
+    /// Delivers a log message. `omnipaxos` needs these in order, but the network can reorder them. So each
+    /// one also carries the earlier ones still in flight, much as a Raft leader resends unacknowledged
+    /// entries, and no message waits for another.
     pub(super) fn on_log_message(&mut self, from: NodeIndex, to: NodeIndex, group: usize, number: u64) {
         while let Some(waiting) = self.node(to).log_messages.get_mut(&(group, from))
             && let Some((earlier, message)) = waiting.pop_front_if(|(earlier, _)| *earlier <= number)

@@ -68,7 +68,8 @@ pub enum NodeInput {
 }
 
 impl Run<'_> {
-    /// Bootstraps the groups. The first elections take no time, because the leaderless design is also ready immediately.
+    /// Bootstraps the groups. The first elections take no time, because the leaderless design is also ready
+    /// immediately.
     pub(super) fn bootstrap_groups(&mut self) {
         for (index, group) in self.groups.iter().enumerate() {
             let logs: Vec<Log> = group.homes.iter().map(|_| Log::default()).collect();
@@ -81,7 +82,9 @@ impl Run<'_> {
                 if messages.is_empty() {
                     break;
                 }
-                messages.into_iter().for_each(|message| replicas[message.get_receiver() as usize - 1].receive(message));
+                messages
+                    .into_iter()
+                    .for_each(|message| replicas[message.get_receiver() as usize - 1].receive(message));
             }
             for ((home, log), replica) in group.homes.iter().zip(logs).zip(replicas) {
                 self.nodes[home.position()].logs.insert(index, log);
@@ -95,7 +98,8 @@ impl Run<'_> {
         }
     }
 
-    /// Returns the length of a heartbeat round. A replica stands for election after two rounds without its leader.
+    /// Returns the length of a heartbeat round. A replica stands for election after two rounds without its
+    /// leader.
     fn round_ns(&self) -> u64 {
         self.scenario.election_timeout().ns() / 2
     }
@@ -171,7 +175,9 @@ impl Run<'_> {
             Message::Paxos(message) => self.step(node, group, |replica| replica.receive(message)),
             Message::Forward { call, request } => {
                 let reads = self.scenario.further.cluster.leader_reads.unwrap_or_default();
-                self.step(node, group, |replica| replica.on_request(Waiter { router: from, call, request }, reads));
+                self.step(node, group, |replica| {
+                    replica.on_request(Waiter { router: from, call, request }, reads)
+                });
             }
             Message::Answer { call, outcome, ballot, .. } => {
                 self.on_answer(node, call, outcome);
@@ -182,7 +188,9 @@ impl Run<'_> {
                     self.send((node, from), group, Message::StillLeader(question));
                 }
             }
-            Message::StillLeader(question) => self.step(node, group, |replica| replica.on_confirmation(from, question)),
+            Message::StillLeader(question) => {
+                self.step(node, group, |replica| replica.on_confirmation(from, question))
+            }
             Message::Elected(ballot) => self.learn_leader(node, group, ballot),
         }
     }

@@ -1,6 +1,7 @@
 //! Linearizable gets without a log entry, like Raft's read index.
 //!
-//! The leader records how much of the log may be decided, and asks its followers whether it is still the leader. Once a majority confirms that, no other leader can have decided anything before the get started.
+//! The leader records how much of the log may be decided, and asks its followers whether it is still the
+//! leader. Once a majority confirms that, no other leader can have decided anything before the get started.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +55,8 @@ impl PendingReads {
         }
     }
 
-    /// Removes and returns the gets that the leader of a group with `homes` members may answer after applying `applied` entries.
+    /// Removes and returns the gets that the leader of a group with `homes` members may answer after applying
+    /// `applied` entries.
     pub fn take_ready(&mut self, homes: usize, applied: usize) -> impl Iterator<Item = Waiter> {
         let is_ready = move |_: &usize, read: &mut PendingRead| {
             read.confirmed_by.len() >= homes / 2 && read.index <= applied

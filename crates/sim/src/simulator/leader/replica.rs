@@ -1,6 +1,8 @@
 //! A replica, which runs Multi-Paxos for one group on one node and applies the decided entries.
 //!
-//! A replica sends a promise or an acknowledgement only after syncing. A leader sends new entries immediately, so that its sync overlaps with those of its followers. `omnipaxos` counts the leader's own copy from the start, so the leader holds back acknowledgements until that copy is synced too.
+//! A replica sends a promise or an acknowledgement only after syncing. A leader sends new entries
+//! immediately, so that its sync overlaps with those of its followers. `omnipaxos` counts the leader's own
+//! copy from the start, so the leader holds back acknowledgements until that copy is synced too.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -31,7 +33,8 @@ pub struct Replica {
     answers: Vec<(Waiter, Outcome)>,
     homes: usize,
     reads: PendingReads,
-    /// The ballot with which this replica became leader, and the log length at that time. An earlier leader may have decided all those entries.
+    /// The ballot with which this replica became leader, and the log length at that time. An earlier leader
+    /// may have decided all those entries.
     inherited: (Ballot, usize),
     /// Outgoing messages, each with the number of writes that must be synced first.
     held: Vec<(u64, Paxos)>,
@@ -96,7 +99,8 @@ impl Replica {
         self.paxos.tick();
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);
-        // The reply to a recent promise may still be in flight. A second promise would make the leader start over with this follower.
+        // The reply to a recent promise may still be in flight. A second promise would make the leader start
+        // over with this follower.
         if std::mem::take(&mut self.has_just_promised) {
             messages.retain(|message| !matches!(content(message), Some(PaxosMsg::Promise(_))));
         }
@@ -117,7 +121,9 @@ impl Replica {
         }
     }
 
-    /// Returns whether `message` shows a leader that this replica could never follow. A restarted candidate keeps its promise to its own ballot, but `omnipaxos` stops campaigning for it. If the others never heard of that ballot, they keep a leader with a lower one.
+    /// Returns whether `message` shows a leader that this replica could never follow. A restarted candidate
+    /// keeps its promise to its own ballot, but `omnipaxos` stops campaigning for it. If the others never
+    /// heard of that ballot, they keep a leader with a lower one.
     fn is_shut_out_by(&self, message: &Paxos) -> bool {
         let Paxos::BLE(BLEMessage { msg: HeartbeatMsg::Reply(peer), .. }) = message else { return false };
         let own = self.ballot();
@@ -146,7 +152,8 @@ impl Replica {
             self.reads.begin(waiter, self.ballot(), self.paxos.get_decided_idx().max(self.inherited.1));
         } else if self.waiters.get(&request.client).is_none_or(|other| other.call <= waiter.call) {
             self.waiters.insert(request.client, waiter);
-            // The request may already be in the log, but another entry lets the followers detect whether they missed one.
+            // The request may already be in the log, but another entry lets the followers detect whether they
+            // missed one.
             self.propose(Command::Request(request));
         }
     }
@@ -186,7 +193,8 @@ impl Replica {
         std::mem::take(&mut self.answers)
     }
 
-    /// Returns the messages that may be sent now. Except for heartbeats, messages to the same peer stay in order.
+    /// Returns the messages that may be sent now. Except for heartbeats, messages to the same peer stay in
+    /// order.
     pub fn take_messages(&mut self) -> Vec<Paxos> {
         let mut messages = Vec::new();
         self.paxos.take_outgoing_messages(&mut messages);

@@ -1,6 +1,7 @@
 //! The router, which forwards client requests to the leaders and waits for their answers.
 //!
-//! A router does not fail a request because its leader is down. It waits for the next leader until the request times out.
+//! A router does not fail a request because its leader is down. It waits for the next leader until the
+//! request times out.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -23,7 +24,8 @@ const FIRST_BALLOT: u32 = 1;
 pub struct Router {
     /// The pending requests, each with its deadline.
     pub requests: BTreeMap<CallId, (Rc<Request>, u64)>,
-    /// The highest known ballot of each group that has had an election. These survive a restart, as they would in a metadata service.
+    /// The highest known ballot of each group that has had an election. These survive a restart, as they
+    /// would in a metadata service.
     ballots: BTreeMap<usize, Ballot>,
 }
 
@@ -39,7 +41,8 @@ impl Run<'_> {
         self.await_answer(node, call, expires_ns);
     }
 
-    /// Resends an unanswered request to all homes: a message may have been lost, the leader may have changed, or only a follower may be able to reach it.
+    /// Resends an unanswered request to all homes: a message may have been lost, the leader may have changed,
+    /// or only a follower may be able to reach it.
     pub(super) fn on_unanswered(&mut self, node: NodeIndex, call: CallId) {
         let Some((request, expires_ns)) = self.node(node).router.requests.get(&call).cloned() else { return };
         if self.now_ns >= expires_ns {

@@ -52,7 +52,8 @@ pub struct Outcome {
 #[derive(Debug, Default)]
 pub struct Store {
     pub records: BTreeMap<usize, Rc<Record>>,
-    /// The latest request of each client. A request can appear in the log several times, but only its first entry takes effect.
+    /// The latest request of each client. A request can appear in the log several times, but only its first
+    /// entry takes effect.
     sessions: BTreeMap<usize, (RequestId, Outcome)>,
     /// All writes that have taken effect, for the checkers.
     pub effects: Vec<WriteId>,
@@ -66,7 +67,8 @@ impl Store {
             return;
         }
         let mut outcome = self.read(request.key);
-        let (version, present) = outcome.record.as_ref().map_or((0, None), |record| (record.version, Some(record.write)));
+        let (version, present) =
+            outcome.record.as_ref().map_or((0, None), |record| (record.version, Some(record.write)));
         if let Some(put) = request.put.as_ref().filter(|put| put.condition.admits(present)) {
             let write = put.write;
             let value = put.value.clone();

@@ -26,7 +26,8 @@ pub const PREFIX: &str = "ledger-";
 /// At this precision, each entry has a separate HyperLogLog register.
 const PRECISION: u8 = 9;
 
-/// Returns each key with its data type. The keys are in the workload's buckets, so that property changes affect them too. If the scenario has a bucket type, the last two keys use it.
+/// Returns each key with its data type. The keys are in the workload's buckets, so that property changes
+/// affect them too. If the scenario has a bucket type, the last two keys use it.
 pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
     let drops_siblings = |fault: &Fault| match *fault {
         Fault::SetBucketProps { allow_mult, last_write_wins, .. }

@@ -63,7 +63,8 @@ impl Nemesis {
         Ok(Fault::After { at: Span::default(), event, node: Some(node), then })
     }
 
-    /// Returns the kinds of fault that can target a node. Those that lose data are included only if they have a weight.
+    /// Returns the kinds of fault that can target a node. Those that lose data are included only if they have
+    /// a weight.
     pub(super) fn aimed_kinds(&self) -> Vec<FaultKind> {
         let weighted = [
             (FaultKind::WipeDisk, self.spec.wipe_disk),

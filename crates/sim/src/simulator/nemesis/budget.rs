@@ -10,15 +10,22 @@ use crate::scenario::{ClusterSpec, QuorumSpec, Span};
 pub(super) const NO_LOSS_LEFT: &str =
     "the fault budget allowed no additional node to lose data (at most W - 1 may)";
 
-/// The faults that a cluster must survive, given its N, R and W. Within this budget, every failing run is a bug.
+/// The faults that a cluster must survive, given its N, R and W. Within this budget, every failing run is a
+/// bug.
 ///
-/// - Acknowledged writes are on the disks of W different nodes, so at most W - 1 nodes may lose data. W is the lowest value of any bucket: if some keys have only one replica, no node may lose data. Nor may any without anti-entropy, because nodes then cannot discover what a disk has lost.
-/// - Damaged blocks destroy at most one copy of each key, however many nodes they are on, so together they count as one node.
+/// - Acknowledged writes are on the disks of W different nodes, so at most W - 1 nodes may lose data. W is
+///   the lowest value of any bucket: if some keys have only one replica, no node may lose data. Nor may any
+///   without anti-entropy, because nodes then cannot discover what a disk has lost.
+/// - Damaged blocks destroy at most one copy of each key, however many nodes they are on, so together they
+///   count as one node.
 /// - Once the cluster has healed, W - 1 nodes may lose data again. Such faults wait for [`Trigger::Healed`].
-/// - Crashes that keep the disk lose no data, but W nodes must be up for writes to succeed. At most `nodes - W` nodes may therefore be down at the same time (one of three, for N = 3 and W = 2).
-/// - A node counts as down for the duration of a pause or a crash loop. A rolling restart counts as one node down.
+/// - Crashes that keep the disk lose no data, but W nodes must be up for writes to succeed. At most
+///   `nodes - W` nodes may therefore be down at the same time (one of three, for N = 3 and W = 2).
+/// - A node counts as down for the duration of a pause or a crash loop. A rolling restart counts as one node
+///   down.
 /// - The power may fail everywhere, and an operator may stop all nodes. Triggered faults may stop any node.
-/// - Full, stalled and failing disks are unlimited. They lose no data: the node reports the error and acknowledges nothing.
+/// - Full, stalled and failing disks are unlimited. They lose no data: the node reports the error and
+///   acknowledges nothing.
 /// - Network faults and wrong clocks are unlimited.
 #[derive(Clone, Debug)]
 pub struct Budget {
@@ -79,7 +86,8 @@ impl Budget {
         if !matches!(fault, Fault::After { event: Trigger::Healed, .. }) {
             return nodes.into_iter().all(|node| self.may_lose_data(node));
         }
-        // The time of this fault is not known in advance, so it counts against all losses that do not wait for healing.
+        // The time of this fault is not known in advance, so it counts against all losses that do not wait
+        // for healing.
         let is_allowed = nodes.len() <= self.lossy_nodes_max;
         self.lossy_nodes.extend(nodes.into_iter().filter(|_| is_allowed));
         is_allowed
@@ -89,7 +97,8 @@ impl Budget {
         down < self.down_max
     }
 
-    /// Checks that `fault` may be injected while `down` nodes are down. If it can lose data, charges its node to the budget.
+    /// Checks that `fault` may be injected while `down` nodes are down. If it can lose data, charges its node
+    /// to the budget.
     pub(super) fn admit(&mut self, fault: &Fault, down: usize) -> Result<(), &'static str> {
         if fault.downtime().is_some() && !self.may_go_down(down) {
             return Err("the fault budget allowed no additional node to be down (W must stay up)");
@@ -123,7 +132,8 @@ impl Scenario {
     }
 }
 
-/// Returns the nodes that can lose data through `fault`. A rollback of all nodes returns none, because it is not a loss that peers could repair.
+/// Returns the nodes that can lose data through `fault`. A rollback of all nodes returns none, because it is
+/// not a loss that peers could repair.
 pub(crate) fn lossy_nodes(fault: &Fault) -> &[u32] {
     /// A pseudo-node for all damaged blocks. No real node has this number.
     const ALL_BLOCKS: &[u32] = &[0];

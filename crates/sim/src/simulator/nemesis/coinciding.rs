@@ -1,10 +1,12 @@
-//! Generation of faults that coincide with rare protocol states, which a randomly timed fault hardly ever hits.
+//! Generation of faults that coincide with rare protocol states, which a randomly timed fault hardly ever
+//! hits.
 
 use super::{Draw, Nemesis};
 use crate::internal::{Fault, FaultKind};
 use crate::simulator::observers::states::Beginning;
 
-/// The rarity at which a state gets the full probability. Each step below it divides the probability by three.
+/// The rarity at which a state gets the full probability. Each step below it divides the probability by
+/// three.
 const RARITY_MAX: u32 = 3;
 
 /// The number of attempts to generate a fault that the budget allows.
@@ -18,7 +20,8 @@ impl Nemesis {
         }
         let one_in = 3_u64.pow(RARITY_MAX.saturating_sub(beginning.rarity)) * u64::from(beginning.count);
         let strikes = self.stream.below(one_in) == 0 && self.stream.happens(self.spec.coincide.chance());
-        // A listed fault runs before other events at the same time, so a run can be expanded into explicit steps only if no event shares the fault's time.
+        // A listed fault runs before other events at the same time, so a run can be expanded into explicit
+        // steps only if no event shares the fault's time.
         strikes.then(|| self.stream.between(1, 999) + self.draw_gap())
     }
 

@@ -1,4 +1,5 @@
-//! Generation of follow-up faults, which hit the same node soon after another fault, for example while it recovers from a crash.
+//! Generation of follow-up faults, which hit the same node soon after another fault, for example while it
+//! recovers from a crash.
 
 use super::{Draw, Nemesis};
 use crate::internal::{Fault, FaultKind};
@@ -25,7 +26,8 @@ const KINDS: [FaultKind; 8] = [
 ];
 
 impl Nemesis {
-    /// Decides whether a follow-up fault hits the same node. Consumes no random numbers if the scenario has no follow-up faults.
+    /// Decides whether a follow-up fault hits the same node. Consumes no random numbers if the scenario has
+    /// no follow-up faults.
     pub(super) fn plan_follow_up(&mut self, fault: &Fault) {
         let is_operator_action = matches!(
             fault,

@@ -1,4 +1,5 @@
-//! A record of when links failed to deliver the messages of requests, so that a checker can tell which nodes were reachable.
+//! A record of when links failed to deliver the messages of requests, so that a checker can tell which nodes
+//! were reachable.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -20,7 +21,8 @@ pub struct LinkOutage {
 
 #[derive(Debug, Default)]
 pub struct LinkOutages {
-    /// A message that takes this much longer than usual on its link counts as faulty, even if the scenario lists no fault.
+    /// A message that takes this much longer than usual on its link counts as faulty, even if the scenario
+    /// lists no fault.
     pub late_ns: u64,
     /// The latencies of all other messages.
     pub times: Peaks,

@@ -1,4 +1,5 @@
-//! Tracking of requests between nodes, because a reply inherits its purpose and its random seed from its request.
+//! Tracking of requests between nodes, because a reply inherits its purpose and its random seed from its
+//! request.
 
 use cartwheel_core::id::OpId;
 

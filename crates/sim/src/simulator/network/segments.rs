@@ -1,4 +1,5 @@
-//! Transport of the bytes of [links](crate::simulator::nodes::links), and reporting of their messages' fate to the checkers.
+//! Transport of the bytes of [links](crate::simulator::nodes::links), and reporting of their messages' fate
+//! to the checkers.
 
 use std::ops::Range;
 
@@ -90,7 +91,8 @@ impl Network {
         }
     }
 
-    /// Returns the time since which no fault has delayed the link's connection, or `None` if it has yet to recover from one.
+    /// Returns the time since which no fault has delayed the link's connection, or `None` if it has yet to
+    /// recover from one.
     pub(super) fn flows_since(&self, ends: Ends) -> Option<u64> {
         (!self.disrupted.contains(&ends)).then(|| self.delayed_until_ns.get(&ends).copied().unwrap_or(0))
     }

@@ -62,7 +62,8 @@ impl Clock {
 
 /// Returns `ns * part / whole`, rounded down.
 ///
-/// Years times parts per million overflow 64 bits, so this falls back to the slower 128-bit division when needed.
+/// Years times parts per million overflow 64 bits, so this falls back to the slower 128-bit division when
+/// needed.
 fn scale(ns: u64, part: i64, whole: i64) -> i64 {
     if part == 0 {
         return 0;

@@ -1,6 +1,7 @@
 //! Readings of the peers' clocks, which a real node takes over dedicated connections.
 //!
-//! A reading needs a running peer and working links in both directions. Individual messages are never lost, because TCP would retransmit them.
+//! A reading needs a running peer and working links in both directions. Individual messages are never lost,
+//! because TCP would retransmit them.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +45,8 @@ pub(crate) struct PeerClocks {
 }
 
 impl Simulator<'_> {
-    /// Returns whether nodes read each other's clocks. That slows down the simulation, so it is skipped if nothing can expire. An application can set a time to live in any scenario.
+    /// Returns whether nodes read each other's clocks. That slows down the simulation, so it is skipped if
+    /// nothing can expire. An application can set a time to live in any scenario.
     pub(super) fn compares_clocks(&self) -> bool {
         self.scenario.expiry.is_some() || self.host.is_some()
     }
@@ -82,7 +84,8 @@ impl Simulator<'_> {
         }
     }
 
-    /// Queries a previously unreachable peer when a message from it arrives, without waiting for the next round. A real node also queries a peer as soon as it is connected.
+    /// Queries a previously unreachable peer when a message from it arrives, without waiting for the next
+    /// round. A real node also queries a peer as soon as it is connected.
     pub(super) fn ask_for_missing_time(&mut self, node: NodeIndex, peer: NodeIndex) {
         if self.compares_clocks() && !self.nodes[node].peer_clocks.due_ns.contains_key(&peer) {
             self.ask_for_time_if_due(node, peer);

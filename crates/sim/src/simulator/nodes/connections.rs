@@ -1,4 +1,5 @@
-//! Round-tripping of messages with large sets and maps through the real wire encoding, so that the receiver works with the value that it reconstructed from a base and a delta.
+//! Round-tripping of messages with large sets and maps through the real wire encoding, so that the receiver
+//! works with the value that it reconstructed from a base and a delta.
 
 use std::collections::BTreeMap;
 
@@ -37,8 +38,7 @@ impl Connections {
         }
         let mut bytes = BytesMut::new();
         connection.writer.put_message(&mut bytes, message, |_| false);
-        let received =
-            connection.reader.decode_message(bytes.freeze()).expect("a peer can decode a delta");
+        let received = connection.reader.decode_message(bytes.freeze()).expect("a peer can decode a delta");
         assert!(received == *message, "delta encoding changed a message");
         *message = received;
     }

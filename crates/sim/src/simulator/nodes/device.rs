@@ -1,6 +1,7 @@
 //! A disk modelled as a single device that serves requests one at a time, in arrival order.
 //!
-//! A hint scan therefore delays the reads behind it. Syncs wait in the same queue. A sync covers all updates applied before its turn, because the committer of a real node also drains its queue before syncing.
+//! A hint scan therefore delays the reads behind it. Syncs wait in the same queue. A sync covers all updates
+//! applied before its turn, because the committer of a real node also drains its queue before syncing.
 
 use std::collections::VecDeque;
 use std::mem;

@@ -1,6 +1,9 @@
-//! The contents of a simulated disk, without timing. A crash loses unsynced updates, and faults can wipe or damage the disk.
+//! The contents of a simulated disk, without timing. A crash loses unsynced updates, and faults can wipe or
+//! damage the disk.
 //!
-//! Updates are applied in ticket order, by the core's own `Update::apply`. A sync makes durable everything that was applied before it started. Later updates wait for the next sync, as in the committer of a real node. After a crash, the disk contains whatever the production journal recovers from its [`Log`].
+//! Updates are applied in ticket order, by the core's own `Update::apply`. A sync makes durable everything
+//! that was applied before it started. Later updates wait for the next sync, as in the committer of a real
+//! node. After a crash, the disk contains whatever the production journal recovers from its [`Log`].
 
 mod amendments;
 mod batches;
@@ -26,7 +29,7 @@ use cartwheel_core::{Boot, Key};
 use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 
-use self::amendments::{has_delta_encoding, drop_deltas_without_base};
+use self::amendments::{drop_deltas_without_base, has_delta_encoding};
 use self::damage::{Gaps, Removals, is_removal};
 use self::log::{Log, LoggedUpdate};
 pub use self::requests::Limits;
@@ -57,7 +60,8 @@ pub struct Disk {
     /// The keys whose records fail their checksums, so that their contents are unknown.
     damaged: BTreeSet<Key>,
     pub log: Log,
-    /// Whether the process was killed and has not restarted. A power cut can then still lose its unsynced writes.
+    /// Whether the process was killed and has not restarted. A power cut can then still lose its unsynced
+    /// writes.
     pub is_in_page_cache: bool,
     /// Whether the next start will detect a loss of durable data, and must give the store a new ID.
     pub has_lost_data: bool,
@@ -77,7 +81,8 @@ pub struct Disk {
 #[derive(Clone, Debug, Default)]
 struct Tree {
     hashes: MerkleTree,
-    /// Whether [`Disk::wrong_trees`] has verified the hashes against the records since the partition last changed.
+    /// Whether [`Disk::wrong_trees`] has verified the hashes against the records since the partition last
+    /// changed.
     is_verified: Cell<bool>,
 }
 
@@ -85,13 +90,15 @@ struct Tree {
 #[derive(Debug, Default)]
 pub struct Loss {
     pub updates: usize,
-    /// The keys whose lost updates had been reported as synced, excluding those with a later update that survived.
+    /// The keys whose lost updates had been reported as synced, excluding those with a later update that
+    /// survived.
     pub synced: BTreeSet<Key>,
     /// Whether only part of the last batch was in the journal.
     pub is_torn: bool,
     /// Whether the journal reported that synced batches are missing.
     pub has_damaged_journal: bool,
-    /// Whether the journal returned what was written and reported what was damaged. Not checked if the disk has lied.
+    /// Whether the journal returned what was written and reported what was damaged. Not checked if the disk
+    /// has lied.
     pub replay: Option<Result<(), String>>,
 }
 
@@ -157,7 +164,8 @@ impl Disk {
         &self.records.get(key).unwrap_or(&MISSING).siblings
     }
 
-    /// Returns the siblings of `key` that the disk considers durable: the least that would survive a crash now.
+    /// Returns the siblings of `key` that the disk considers durable: the least that would survive a crash
+    /// now.
     pub fn durable(&self, key: &Key) -> &Siblings {
         match self.log.unsynced().find(|update| update.key == *key) {
             Some(entry) => &entry.before.as_ref().unwrap_or(&MISSING).siblings,
@@ -165,7 +173,8 @@ impl Disk {
         }
     }
 
-    /// Returns the keys that have a value, in order, each with whether it would still have one after a crash now.
+    /// Returns the keys that have a value, in order, each with whether it would still have one after a crash
+    /// now.
     pub fn found_keys(&self) -> impl Iterator<Item = (&Key, bool)> {
         let found = self.records.iter().filter(|(_, record)| record.siblings.is_found());
         found.map(|(key, _)| {
@@ -219,7 +228,8 @@ impl Disk {
         self.records.keys()
     }
 
-    /// Returns the states that the disk holds, and the earlier ones that a loss in its journal would bring back.
+    /// Returns the states that the disk holds, and the earlier ones that a loss in its journal would bring
+    /// back.
     pub fn states(&self) -> impl Iterator<Item = (&Key, &Siblings)> {
         let earlier = self.log.recent().filter_map(|update| Some((&update.key, update.before.as_ref()?)));
         self.records.iter().chain(earlier).map(|(key, record)| (key, &record.siblings))
@@ -244,8 +254,10 @@ impl Disk {
         if is_removal(before.as_ref(), after.as_ref()) {
             self.removals.last.insert(key.clone(), self.log.next_number());
         }
-        let is_delta =
-            before.as_ref().zip(after.as_ref()).is_some_and(|(before, after)| has_delta_encoding(before, after));
+        let is_delta = before
+            .as_ref()
+            .zip(after.as_ref())
+            .is_some_and(|(before, after)| has_delta_encoding(before, after));
         self.log.add(LoggedUpdate {
             number: 0,
             ticket,
@@ -281,13 +293,15 @@ impl Disk {
         loss
     }
 
-    /// Kills the process. Everything written survives, but a later power cut can still lose the unsynced part.
+    /// Kills the process. Everything written survives, but a later power cut can still lose the unsynced
+    /// part.
     pub fn kill(&mut self) -> Loss {
         self.is_in_page_cache = true;
         self.reopen(self.log.directory(), self.log.synced())
     }
 
-    /// Stops the node cleanly, with all updates synced. If the disk fails or is full, the stop does not count as clean.
+    /// Stops the node cleanly, with all updates synced. If the disk fails or is full, the stop does not count
+    /// as clean.
     pub fn stop(&mut self) -> Loss {
         let sync = |log: &mut Log| {
             log.sync(false)?;
@@ -306,7 +320,8 @@ impl Disk {
         loss
     }
 
-    /// Opens the journal in `directory`, as the next start will, and undoes the updates that it does not contain.
+    /// Opens the journal in `directory`, as the next start will, and undoes the updates that it does not
+    /// contain.
     fn reopen(&mut self, directory: Directory, synced_max: u64) -> Loss {
         let synced = self.log.synced();
         let (recent, mut contents) = self.log.open(directory, synced_max);

@@ -248,7 +248,8 @@ impl Simulator<'_> {
         }
     }
 
-    /// Counts a suspicion as false if the suspect was running, and its links to `node` were not cut, for the full duration of a request or probe.
+    /// Counts a suspicion as false if the suspect was running, and its links to `node` were not cut, for the
+    /// full duration of a request or probe.
     fn note_suspicion(&mut self, node: NodeIndex, suspect: NodeIndex) {
         let now_ns = self.agenda.now();
         let cluster = &self.scenario.cluster;

@@ -1,4 +1,5 @@
-//! Load feedback for stateful read policies: how busy a replica was when it replied. A real replica would include this in its reply.
+//! Load feedback for stateful read policies: how busy a replica was when it replied. A real replica would
+//! include this in its reply.
 
 use std::time::Duration;
 

@@ -98,7 +98,9 @@ impl Links {
 }
 
 impl Link {
-    /// Returns the period up to `now_ns` in which the link was down, although its fault may have ended. It lasts until the next connection attempt, which must not take longer than the maximum backoff plus the handshake.
+    /// Returns the period up to `now_ns` in which the link was down, although its fault may have ended. It
+    /// lasts until the next connection attempt, which must not take longer than the maximum backoff plus the
+    /// handshake.
     fn time_without_connection(&self, now_ns: u64) -> Option<Range<u64>> {
         let failed_ns = self.failed_ns?;
         Some(failed_ns..now_ns.min((Instant(failed_ns) + BACKOFF_MAX + HANDSHAKE_TIMEOUT).0))
@@ -154,7 +156,8 @@ impl Simulator<'_> {
         self.put_link(link, None);
     }
 
-    /// Reports the messages that are already late, because the checkers must know about them when a request fails.
+    /// Reports the messages that are already late, because the checkers must know about them when a request
+    /// fails.
     pub fn note_late_messages(&mut self) {
         for link in self.nodes.links.iter().flat_map(|links| links.by_ends.values()) {
             if let Some(sent_ns) = link.tracked().map(|tracked| tracked.sent_ns).min() {
@@ -196,7 +199,8 @@ impl Simulator<'_> {
         })
     }
 
-    /// Puts a link back: handles the sender's events, and schedules the link's next event no later than `wake_ns`.
+    /// Puts a link back: handles the sender's events, and schedules the link's next event no later than
+    /// `wake_ns`.
     fn put_link(&mut self, mut link: Link, wake_ns: Option<u64>) {
         let (from, to) = link.ends;
         let now_ns = self.agenda.now();
@@ -212,7 +216,9 @@ impl Simulator<'_> {
             link.sender.stalls_at().map(|at| at.0),
             link.attempt.map(|(at_ns, _)| at_ns),
             connection.and_then(|connection| connection.backward.next_arrival_ns()),
-            connection.filter(|connection| self.has_room(connection) && link.sender.can_transmit()).map(|_| now_ns),
+            connection
+                .filter(|connection| self.has_room(connection) && link.sender.can_transmit())
+                .map(|_| now_ns),
         ];
         let of_sender = sender_times
             .into_iter()

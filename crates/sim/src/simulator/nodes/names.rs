@@ -1,4 +1,5 @@
-//! Reuse of a departed node's name and address by a joining node. Reports still identify each node by its number.
+//! Reuse of a departed node's name and address by a joining node. Reports still identify each node by its
+//! number.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +39,8 @@ impl Names {
         self.0.insert(heir, next_name(&self.of(gone), |candidate| self.is_known(candidate)));
     }
 
-    /// Returns the node that receives a message that `from` addressed to `called`. A real node rejects a connection from itself.
+    /// Returns the node that receives a message that `from` addressed to `called`. A real node rejects a
+    /// connection from itself.
     pub fn receiver(&self, from: NodeIndex, called: NodeIndex, message: &Message) -> NodeIndex {
         let takes = |heir: &NodeIndex| {
             Callee::of(&self.of(called), &self.of(*heir)).is_some_and(|callee| callee.accepts(message))

@@ -32,7 +32,8 @@ pub(crate) struct Process {
     pub starts: u32,
     /// The core, or `None` while the node is down.
     pub node: Option<Node>,
-    /// Whether the node exists. Founding members exist from the beginning, spare nodes from their first start, and dead nodes do not.
+    /// Whether the node exists. Founding members exist from the beginning, spare nodes from their first
+    /// start, and dead nodes do not.
     pub exists: bool,
     pub disk: Disk,
     pub clock: Clock,
@@ -123,7 +124,8 @@ impl Process {
         !self.exists || own.is_some_and(MemberStatus::is_gone)
     }
 
-    /// Returns whether the node is running and serving: it has finished starting, and its disk is not a stale copy.
+    /// Returns whether the node is running and serving: it has finished starting, and its disk is not a stale
+    /// copy.
     pub fn takes_part(&self, now_ns: u64) -> bool {
         let now = self.clock.read(now_ns).monotonic;
         self.status().is_some_and(|status| status.held_back(now).is_none())
@@ -190,7 +192,8 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
     }
     config.storage_wait_max.take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
-    config.tombstone_retention = tombstone_retention.filter(|retention| !retention.is_zero()).map(Span::duration);
+    config.tombstone_retention =
+        tombstone_retention.filter(|retention| !retention.is_zero()).map(Span::duration);
     config.set_reap_limits(scenario.further.cluster.reap_limits());
     if let Some(chance) = scenario.further.cluster.read_repair_chance {
         config.set_read_repair_chance((chance.value() * 1e6).round() as u32);

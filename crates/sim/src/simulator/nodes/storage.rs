@@ -22,7 +22,8 @@ use crate::simulator::streams::Draws;
 const DISK_FAILURE_DOWNTIME: Span = Span::from_ms(500);
 
 impl Simulator<'_> {
-    /// Schedules a storage request. Only updates queue behind each other, unless the disk is simulated as a single device.
+    /// Schedules a storage request. Only updates queue behind each other, unless the disk is simulated as a
+    /// single device.
     #[inline(always)]
     pub fn submit(&mut self, node: NodeIndex, request: StorageRequest) {
         let is_counted = matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. })
@@ -75,7 +76,8 @@ impl Simulator<'_> {
                 ticket,
                 result: Ok(self.nodes[node].disk.scan(&scan, host.indexer)),
             },
-            // An application's values may keep expiring for days, so their homes would never agree. Reads still hide them.
+            // An application's values may keep expiring for days, so their homes would never agree. Reads
+            // still hide them.
             StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.agenda.is_fault_phase() => {
                 self.nodes[node].disk.execute(
                     ticket,
@@ -96,7 +98,8 @@ impl Simulator<'_> {
         self.handle(node, Input::Storage(completion));
     }
 
-    /// Fails an update immediately, unless it is the one that the disk is stuck on. The real store cannot cancel that one either.
+    /// Fails an update immediately, unless it is the one that the disk is stuck on. The real store cannot
+    /// cancel that one either.
     pub fn cancel_update(&mut self, node: NodeIndex, start: u32, ticket: Ticket) {
         let process = &mut self.nodes[node];
         if process.starts == start && process.take_update(ticket, 1).is_some() {

@@ -1,4 +1,5 @@
-//! Tracking of the features that each key and each moment of a run exercises. A moment is the period between two inspections of the cluster.
+//! Tracking of the features that each key and each moment of a run exercises. A moment is the period between
+//! two inspections of the cluster.
 
 use std::collections::BTreeMap;
 
@@ -67,7 +68,10 @@ impl Features {
             (Feature::OneValue, props.policy != Policy::KeepSiblings),
             (Feature::FewerHomes, props.n < status.cluster().homes_per_get()),
         ];
-        let features = further.iter().filter(|(_, applies)| *applies).fold(kind.bit(), |all, (feature, _)| all | feature.bit());
+        let features = further
+            .iter()
+            .filter(|(_, applies)| *applies)
+            .fold(kind.bit(), |all, (feature, _)| all | feature.bit());
         self.of_writes.insert(request.call, (request.key.clone(), features));
     }
 

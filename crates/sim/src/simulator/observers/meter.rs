@@ -34,7 +34,8 @@ pub(crate) struct Meter {
     bytes: [u64; Traffic::ALL.len()],
     /// The replica requests that no client caused.
     background_requests: PendingRequests<Traffic>,
-    /// The stopped nodes that not every member suspects yet, each with when it stopped and whether any member suspects it.
+    /// The stopped nodes that not every member suspects yet, each with when it stopped and whether any member
+    /// suspects it.
     undetected: BTreeMap<NodeIndex, (u64, bool)>,
     detect_first_ns: Mean,
     detect_all_ns: Mean,
@@ -113,7 +114,8 @@ impl Meter {
         self.bytes_received
     }
 
-    /// Attributes a delivered message's bytes to `traffic`. Only the digest computes the size of a message, so the caller passes the total from before the delivery.
+    /// Attributes a delivered message's bytes to `traffic`. Only the digest computes the size of a message,
+    /// so the caller passes the total from before the delivery.
     pub fn on_delivery(&mut self, traffic: Traffic, bytes_before: u64) {
         self.bytes[traffic as usize] += self.bytes_received - bytes_before;
     }

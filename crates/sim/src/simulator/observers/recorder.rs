@@ -1,4 +1,5 @@
-//! The recorder of a run. It consumes no random numbers and schedules no events, so it does not affect the run.
+//! The recorder of a run. It consumes no random numbers and schedules no events, so it does not affect the
+//! run.
 
 mod disks;
 mod parts;
@@ -342,7 +343,8 @@ impl Recorder {
         }
     }
 
-    /// Records the loss of the request of `call`, of its response, or of the notice that its connection broke.
+    /// Records the loss of the request of `call`, of its response, or of the notice that its connection
+    /// broke.
     pub fn record_lost_client_message(&mut self, call: CallId) {
         let Some(call) = self.calls.get_mut(&call) else { return };
         call.is_cut_off = true;

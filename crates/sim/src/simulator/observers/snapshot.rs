@@ -27,9 +27,11 @@ use crate::simulator::nodes::clock::since_epoch;
 use crate::simulator::workload::Clients;
 
 impl Scenario {
-    /// Runs the scenario up to the time in `question`. Returns the state of the key and node in question, and the recording so far.
+    /// Runs the scenario up to the time in `question`. Returns the state of the key and node in question, and
+    /// the recording so far.
     pub fn replay(&self, seed: u64, question: &Question) -> Result<(Situation, Recording), ReplayError> {
-        // The situation needs the recording before the run is checked, so it is taken directly from the audience below.
+        // The situation needs the recording before the run is checked, so it is taken directly from the
+        // audience below.
         let observers =
             Observers { on_recording: Some(&mut drop), wants_whole_recording: true, ..Observers::default() };
         let mut simulator = Simulator::new(self, seed, observers);
@@ -226,7 +228,8 @@ fn describe_op(op: &StorageOp, key: &Key) -> Option<String> {
     }
 }
 
-/// Returns the messages in flight that concern `key` (any key if `None`), and are from or to `node` (any node if `None`).
+/// Returns the messages in flight that concern `key` (any key if `None`), and are from or to `node` (any node
+/// if `None`).
 fn messages_in_flight(
     recording: &Recording,
     key: Option<&Key>,

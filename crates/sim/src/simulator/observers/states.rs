@@ -77,7 +77,8 @@ pub(crate) fn situation_of(process: &Process, now_ns: u64) -> Situation {
     }
 }
 
-/// Returns the state that `output` indicates, and the peer involved. Gossip and failure detection indicate none.
+/// Returns the state that `output` indicates, and the peer involved. Gossip and failure detection indicate
+/// none.
 pub(crate) fn state_of(output: &Output, status: Status<'_>) -> Option<(State, Option<NodeId>)> {
     let state = match output {
         Output::Send { to, message } => return Some((of_message(message, status)?, Some(*to))),

@@ -33,11 +33,14 @@ pub(super) struct MembershipTask {
 enum Step {
     Stage,
     Commit,
-    /// The change is committed. The operator waits until all nodes have it, because a single node could lose its disk.
+    /// The change is committed. The operator waits until all nodes have it, because a single node could lose
+    /// its disk.
     Verify,
-    /// The change conflicts with the node's status. The operator checks whether it is already made or impossible.
+    /// The change conflicts with the node's status. The operator checks whether it is already made or
+    /// impossible.
     CheckConflict,
-    /// The staged changes cannot be committed together. The operator clears them, and stages the change again.
+    /// The staged changes cannot be committed together. The operator clears them, and stages the change
+    /// again.
     Clear,
     /// The change is impossible. The operator clears the staged changes, and ends the task.
     Abandon,
@@ -130,7 +133,8 @@ impl Operator {
         agenda.schedule(after_ns, Event::MembershipTask { task, attempt });
     }
 
-    /// Returns the request for the task's current step, addressed to the first serving node that is not joining or leaving through this task.
+    /// Returns the request for the task's current step, addressed to the first serving node that is not
+    /// joining or leaving through this task.
     pub fn attempt_membership_task(
         &mut self,
         console: &mut Console<'_>,
@@ -153,13 +157,16 @@ impl Operator {
         }
         self.schedule_attempt(console.agenda, task, RETRY_NS);
         let MembershipTask { node: subject, ref change, .. } = self.tasks[task];
-        let is_last =
-            console.nodes[subject].status().is_some_and(|status| status.cluster().active().eq([subject.id()]));
+        let is_last = console.nodes[subject]
+            .status()
+            .is_some_and(|status| status.cluster().active().eq([subject.id()]));
         let may_ask_subject = matches!(change, Change::Reshare(_)) || (is_last && *change == Change::Leave);
         let target = console.nodes.serving().into_iter().find(|node| *node != subject || may_ask_subject);
         let target = target?;
         // A node that crashed instead of answering the commit may have lost the staged change too.
-        let staged = console.nodes[target].status().and_then(|status| status.cluster().staged.value.get(&subject.id()));
+        let staged = console.nodes[target]
+            .status()
+            .and_then(|status| status.cluster().staged.value.get(&subject.id()));
         let is_staged = staged == Some(change);
         let entry = &mut self.tasks[task];
         if entry.step == Step::Commit && entry.call.is_some() && !is_staged {
@@ -224,7 +231,8 @@ fn is_to_join(scenario: &Scenario, node: NodeIndex) -> bool {
     })
 }
 
-/// Returns whether `node` will never run again, and no other node has heard of it. During the fault phase, its announcement may still be in flight.
+/// Returns whether `node` will never run again, and no other node has heard of it. During the fault phase,
+/// its announcement may still be in flight.
 fn is_lost_unheard(console: &Console<'_>, node: NodeIndex) -> bool {
     let is_unaware =
         |other: &Process| other.status().is_some_and(|status| status.cluster().status(node.id()).is_none());
@@ -274,7 +282,8 @@ impl MembershipTask {
             (Step::Commit, Err(PlanError::Status { .. } | PlanError::TooFewMembers { .. })) => Step::Clear,
             // Another operator has committed or cleared the staged changes.
             (Step::Commit, Err(PlanError::NothingToDo)) => Step::Stage,
-            // A forced change never waits for an ownership change, so it must not be staged any more: the node that committed it was lost before it could tell the others.
+            // A forced change never waits for an ownership change, so it must not be staged any more: the
+            // node that committed it was lost before it could tell the others.
             (Step::Commit, Err(PlanError::Moving)) if self.change.is_forced() => Step::Stage,
             (step, _) => step,
         };

@@ -10,7 +10,8 @@ use crate::simulator::faults::fault_log::Strike;
 use crate::simulator::nodes::Nodes;
 
 impl Simulator<'_> {
-    /// Checks whether `node` may stop. The operator asks the node itself, and accepts keys that have few replicas.
+    /// Checks whether `node` may stop. The operator asks the node itself, and accepts keys that have few
+    /// replicas.
     pub fn check_stop(&mut self, node: NodeIndex) -> Strike {
         let is_asked = |status: &Status<'_>| self.operator.is_careful && status.serves();
         let Some(asked) = self.nodes[node].status().filter(is_asked) else { return Ok(()) };

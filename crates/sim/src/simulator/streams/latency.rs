@@ -1,4 +1,5 @@
-//! Sampling of durations. Uses only `libm` and basic IEEE 754 operations, so the results are the same on every platform.
+//! Sampling of durations. Uses only `libm` and basic IEEE 754 operations, so the results are the same on
+//! every platform.
 
 use std::f64::consts::TAU;
 

@@ -1,6 +1,8 @@
 //! Conversion of an application's requests into the ground truth and the records that the checkers need.
 //!
-//! An application's values carry no IDs, so each write is identified by its request. What a writer had seen is inferred from the context that it sends. The changes to a data type have their own history, separate from the puts and deletes of their key.
+//! An application's values carry no IDs, so each write is identified by its request. What a writer had seen
+//! is inferred from the context that it sends. The changes to a data type have their own history, separate
+//! from the puts and deletes of their key.
 
 mod change_history;
 
@@ -37,7 +39,8 @@ struct AppKey {
     /// The versions that responses have returned.
     versions: BTreeMap<Dot, WriteId>,
     changes: Option<ChangeHistory>,
-    /// Whether a write was retried with a different context, so that no client knows which of the two the nodes used.
+    /// Whether a write was retried with a different context, so that no client knows which of the two the
+    /// nodes used.
     is_ambiguous: bool,
     final_state: Option<Siblings>,
 }
@@ -69,7 +72,8 @@ pub(crate) struct AppAttempt {
 }
 
 impl AppWrite {
-    /// Returns whether `op` is a retry of this write. Nodes recognize a change to a data type by its ID alone, and a put by its ID and value.
+    /// Returns whether `op` is a retry of this write. Nodes recognize a change to a data type by its ID
+    /// alone, and a put by its ID and value.
     fn is_retried_by(&self, key: usize, op: &ClientOp) -> bool {
         self.key == key
             && match (&self.op, op) {
@@ -122,7 +126,10 @@ impl Clients {
 
     /// Returns the results of the final reads of an application's keys.
     pub(crate) fn final_states(&self) -> impl Iterator<Item = (&Key, &Siblings)> {
-        self.keys().iter().zip(&self.app.keys).filter_map(|(key, app_key)| Some((key, app_key.final_state.as_ref()?)))
+        self.keys()
+            .iter()
+            .zip(&self.app.keys)
+            .filter_map(|(key, app_key)| Some((key, app_key.final_state.as_ref()?)))
     }
 
     /// Switches to an application: drops the workload's keys, and adds the application's as it uses them.
@@ -202,7 +209,8 @@ impl Clients {
         }
     }
 
-    /// Starts a write, giving it a new ID if another write has used the same one. Real nodes also treat it as a different write, unless they remember the first one with the same key and value.
+    /// Starts a write, giving it a new ID if another write has used the same one. Real nodes also treat it as
+    /// a different write, unless they remember the first one with the same key and value.
     fn begin_application_write(
         &mut self,
         client: usize,
@@ -312,9 +320,9 @@ impl Clients {
         if let Ok(answer) = result {
             if self.app.shown.insert((key, answer.context()), (answer.siblings.clone(), now_ns)).is_none() {
                 let versions = answer.siblings.versions().iter();
-                self.app.keys[key]
-                    .versions
-                    .extend(versions.filter_map(|version| Some((version.dot, self.truth.of_version(version)?))));
+                self.app.keys[key].versions.extend(
+                    versions.filter_map(|version| Some((version.dot, self.truth.of_version(version)?))),
+                );
             }
             self.log.add_read(&self.truth, key, request.node, now_ns, &answer.siblings);
         }
@@ -384,7 +392,8 @@ impl Clients {
         Some(id)
     }
 
-    /// Completes the histories. Call this only at the end of the run, because an application can retry a write at any time. `destroyed` holds the changes whose last copy a fault destroyed.
+    /// Completes the histories. Call this only at the end of the run, because an application can retry a
+    /// write at any time. `destroyed` holds the changes whose last copy a fault destroyed.
     pub(crate) fn complete_application_writes(
         &mut self,
         destroyed: &BTreeSet<RequestId>,

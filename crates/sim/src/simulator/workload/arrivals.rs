@@ -10,7 +10,8 @@ use crate::simulator::streams::Stream;
 pub enum Arrivals {
     /// A closed loop: the client pauses after each visit.
     Closed { think: Latency },
-    /// An open loop: visits arrive at random times, even if the client is still busy. Inter-arrival times are exponentially distributed, as if many independent users made the visits.
+    /// An open loop: visits arrive at random times, even if the client is still busy. Inter-arrival times are
+    /// exponentially distributed, as if many independent users made the visits.
     Open { periods: Arc<[Period]>, last_arrival_ns: Option<u64> },
 }
 
@@ -45,13 +46,15 @@ impl Arrivals {
         Self::Open { periods: periods.into(), last_arrival_ns: None }
     }
 
-    /// Returns the arrival time of the next visit for a client that is free at `now_ns`, or `None` if there is none. In an open loop, the visit may have arrived before `now_ns`.
+    /// Returns the arrival time of the next visit for a client that is free at `now_ns`, or `None` if there
+    /// is none. In an open loop, the visit may have arrived before `now_ns`.
     pub fn next(&mut self, now_ns: u64, stream: &mut Stream) -> Option<u64> {
         match self {
             Self::Closed { think } => Some(now_ns.saturating_add(think.sample(stream))),
             Self::Open { periods, last_arrival_ns } => {
                 let after_ns = last_arrival_ns.unwrap_or(now_ns);
-                let mut later = periods[periods.partition_point(|period| period.until_ns <= after_ns)..].iter();
+                let mut later =
+                    periods[periods.partition_point(|period| period.until_ns <= after_ns)..].iter();
                 let next = later.find_map(|period| period.first_arrival(after_ns, stream));
                 *last_arrival_ns = Some(next.unwrap_or(u64::MAX));
                 next
@@ -61,7 +64,8 @@ impl Arrivals {
 }
 
 impl Period {
-    /// Samples the next arrival by thinning: generates arrivals at the higher rate, and keeps each with probability current rate / higher rate.
+    /// Samples the next arrival by thinning: generates arrivals at the higher rate, and keeps each with
+    /// probability current rate / higher rate.
     fn first_arrival(&self, after_ns: u64, stream: &mut Stream) -> Option<u64> {
         let [first, last] = self.rates;
         let highest = Some(first.max(last)).filter(|rate| *rate > 0.0)?;

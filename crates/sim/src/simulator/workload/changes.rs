@@ -1,4 +1,5 @@
-//! The changes that clients make to data types. They depend only on the request IDs, so they survive shrinking.
+//! The changes that clients make to data types. They depend only on the request IDs, so they survive
+//! shrinking.
 
 use bytes::Bytes;
 use cartwheel_check::KeyKind;
@@ -13,7 +14,8 @@ use crate::scenario::TypeSpec;
 
 /// The number of common elements. It is small, so that clients add and remove the same ones.
 const ELEMENTS: u64 = 8;
-/// The number of rare elements, which one add in four uses. Most are added only once, so a client knows which add it is removing.
+/// The number of rare elements, which one add in four uses. Most are added only once, so a client knows which
+/// add it is removing.
 const RARE_ELEMENTS: u64 = 256;
 /// The range of increments, large enough that different small sets of increments have different sums.
 const AMOUNTS: u64 = 1_000_000_007;
@@ -37,7 +39,8 @@ pub struct Change {
 pub enum Effect {
     Count(Path, i64),
     Add(Path, Bytes),
-    /// The removal of an element from a set, or of all elements if none is given. It affects only what the client had seen.
+    /// The removal of an element from a set, or of all elements if none is given. It affects only what the
+    /// client had seen.
     Remove(Path, Option<Bytes>),
     Assign(Path, Bytes),
 }
@@ -100,7 +103,8 @@ pub(super) fn with_amount(op: &Op, amount: i64) -> Op {
     if let Op::Counter(_) = op { Op::Counter(amount) } else { update(COUNTER, FieldOp::Counter(amount)) }
 }
 
-/// Returns the change that `request` makes after reading: it removes part of the value, if there is any, or replaces the value of a register.
+/// Returns the change that `request` makes after reading: it removes part of the value, if there is any, or
+/// replaces the value of a register.
 pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option<(Op, Context)> {
     let value = MergedValue::of_any(&read.siblings)?;
     let drawn = random_bits(request);

@@ -64,7 +64,8 @@ pub struct Client {
     pub plan: Option<VisitSpec>,
     /// How the current visit deviates from a normal one.
     pub unusual: UnusualVisit,
-    /// The latest state that the client has seen of each key, for workloads that update without reading first.
+    /// The latest state that the client has seen of each key, for workloads that update without reading
+    /// first.
     pub memory: BTreeMap<usize, KeyView>,
     /// An earlier read of each key with its time, for writes with a stale or a foreign context.
     pub earlier_reads: BTreeMap<usize, (Answer, u64)>,
@@ -132,7 +133,8 @@ pub struct PendingRequest {
     /// The unique ID of the request. The nodes receive `sent_id`, which other writes may share.
     pub request: RequestId,
     pub sent_id: RequestId,
-    /// Whether this is the second read of a delete without a context, for which one node with the key is enough.
+    /// Whether this is the second read of a delete without a context, for which one node with the key is
+    /// enough.
     pub is_lenient: bool,
     pub attempts: u32,
     /// The attempts after a crash or for a lenient read, which do not count against the retry limit.
@@ -145,7 +147,8 @@ pub struct PendingRequest {
     pub route: (usize, usize),
     /// Whether a failed attempt may have been applied.
     pub maybe_done: bool,
-    /// The number of such attempts, which the client sends along as the client libraries do. `None` if it does not number them, because it has crashed or its ID is not unique.
+    /// The number of such attempts, which the client sends along as the client libraries do. `None` if it
+    /// does not number them, because it has crashed or its ID is not unique.
     pub attempt_number: Option<u32>,
     pub action: Action,
     pub sloppy: bool,

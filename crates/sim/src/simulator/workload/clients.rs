@@ -32,7 +32,8 @@ use crate::scenario::{
 };
 use crate::simulator::streams::{Component, Streams};
 
-/// A read-only visit that finds this many versions replaces them with one. Otherwise the versions of blind puts would accumulate.
+/// A read-only visit that finds this many versions replaces them with one. Otherwise the versions of blind
+/// puts would accumulate.
 const VERSIONS_MAX: usize = 32;
 
 #[derive(Debug)]
@@ -90,7 +91,8 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Creates the clients of `scenario`, in their zones. They send no conditional requests, and [list](Self::visits) only the visits in progress, so that their memory use does not grow.
+    /// Creates the clients of `scenario`, in their zones. They send no conditional requests, and
+    /// [list](Self::visits) only the visits in progress, so that their memory use does not grow.
     #[doc(hidden)]
     pub fn for_scenario(scenario: &Scenario, streams: Streams) -> Self {
         Self { forgets_visits: true, ..Self::with_visits(scenario, streams) }
@@ -209,7 +211,9 @@ impl Clients {
 
     /// Returns `true` if no client is waiting for a response, and no visit is waiting for its client.
     pub fn is_quiet(&self) -> bool {
-        self.clients.iter().all(|client| client.pending.is_none() && !client.arrival.is_some_and(|arrival| arrival.is_waiting))
+        self.clients.iter().all(|client| {
+            client.pending.is_none() && !client.arrival.is_some_and(|arrival| arrival.is_waiting)
+        })
     }
 
     /// Returns the error, if any, that kept the clients from replaying all requests in their file.
@@ -222,12 +226,14 @@ impl Clients {
         &self.history
     }
 
-    /// Returns everything that the clients sent and received, for the checkers. Call this once, at the end of the run.
+    /// Returns everything that the clients sent and received, for the checkers. Call this once, at the end of
+    /// the run.
     pub fn take_key_histories(&mut self) -> Vec<KeyHistory> {
         self.log.take_histories()
     }
 
-    /// Returns the writes that overlap one of the periods that an operator rolled back. The data type changes among them stop counting as acknowledged in the ground truth.
+    /// Returns the writes that overlap one of the periods that an operator rolled back. The data type changes
+    /// among them stop counting as acknowledged in the ground truth.
     pub(crate) fn undo(&mut self, periods: &[RangeInclusive<u64>]) -> BTreeSet<WriteId> {
         let undone: BTreeSet<WriteId> =
             periods.iter().flat_map(|period| self.log.writes_during(period)).collect();
@@ -235,7 +241,8 @@ impl Clients {
         undone
     }
 
-    /// Records a read made after the cluster has healed. `key` is an index into [`Self::keys`], and `node` is zero-based.
+    /// Records a read made after the cluster has healed. `key` is an index into [`Self::keys`], and `node` is
+    /// zero-based.
     pub fn add_final_read(&mut self, key: usize, node: usize, now_ns: u64, answer: &Answer) {
         self.log.add_final_read(&self.truth, key, node, now_ns, &answer.siblings);
         self.app.add_final_read(key, &answer.siblings);
@@ -243,7 +250,8 @@ impl Clients {
         self.note_undone_removals(answer);
     }
 
-    /// Records what the current attempt of a write would have needed. Call this before the client receives the error.
+    /// Records what the current attempt of a write would have needed. Call this before the client receives
+    /// the error.
     pub fn explain_failure(&mut self, client: usize, failure: Failure) {
         self.log.explain_attempt(client, failure);
     }
@@ -360,7 +368,8 @@ impl Clients {
 
     /// Passes `result` to `client`, and returns the client's next step.
     ///
-    /// If `result` is `None`, `reached` is `true` if the connection broke after the request reached a node, and `false` if the client could not connect.
+    /// If `result` is `None`, `reached` is `true` if the connection broke after the request reached a node,
+    /// and `false` if the client could not connect.
     pub fn on_response(
         &mut self,
         client: usize,
@@ -437,7 +446,8 @@ impl Clients {
         RequestId((client as u128) << 64 | u128::from(self.clients[client].requests + 1))
     }
 
-    /// Crashes `client`, which forgets everything except its request. Returns the time until it restarts, in nanoseconds.
+    /// Crashes `client`, which forgets everything except its request. Returns the time until it restarts, in
+    /// nanoseconds.
     pub fn on_crash(&mut self, client: usize) -> u64 {
         let state = &mut self.clients[client];
         state.memory.clear();

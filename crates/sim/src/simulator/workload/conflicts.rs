@@ -1,4 +1,5 @@
-//! Client support for a store without siblings, where a put after a read is a compare-and-set that is retried on conflict.
+//! Client support for a store without siblings, where a put after a read is a compare-and-set that is retried
+//! on conflict.
 
 use cartwheel_check::{Outcome, WriteId};
 use cartwheel_core::Answer;
@@ -9,7 +10,8 @@ use super::clients::Clients;
 use crate::node_index::NodeIndex;
 use crate::scenario::{KindSpec, RequestSpec};
 
-/// The maximum number of earlier writes to its key that a write's ground truth lists. Memory use would otherwise be quadratic.
+/// The maximum number of earlier writes to its key that a write's ground truth lists. Memory use would
+/// otherwise be quadratic.
 const KNOWN_WRITES_MAX: usize = 1_024;
 
 #[derive(Debug)]
@@ -36,7 +38,8 @@ impl PutCondition {
 }
 
 impl Clients {
-    /// Switches to compare-and-set. A put without a read then overwrites the value, except for a cart or a counter, which would lose its items.
+    /// Switches to compare-and-set. A put without a read then overwrites the value, except for a cart or a
+    /// counter, which would lose its items.
     pub(crate) fn expect_no_siblings(&mut self) {
         self.keeps_one_value = !matches!(self.spec.kind, KindSpec::Cart { .. } | KindSpec::Counters { .. });
         self.has_compare_and_set = true;
@@ -60,14 +63,16 @@ impl Clients {
         }
     }
 
-    /// Replaces the put of `client` with one that applies its change to `present`. The metrics count both as attempts of one request.
+    /// Replaces the put of `client` with one that applies its change to `present`. The metrics count both as
+    /// attempts of one request.
     pub(crate) fn on_conflict(&mut self, client: usize, now_ns: u64, present: &Answer) {
         let refused = self.clients[client].pending.take().expect("the client has a pending request");
         self.conflicts += 1;
         self.transcribe_response(client, now_ns, Outcome::Refused, Some(&present.siblings));
         self.log.end_attempt(client, now_ns, Outcome::Refused);
         self.log.end_write(client);
-        // Follow the plan without consuming random numbers, so that later visits are the same as in a run without conflicts.
+        // Follow the plan without consuming random numbers, so that later visits are the same as in a run
+        // without conflicts.
         let stream = self.clients[client].stream.clone();
         let was_scripted = std::mem::replace(&mut self.scripted, true);
         let action = Action::Writing(self.decide(client, refused.key, present));

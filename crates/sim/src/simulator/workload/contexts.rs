@@ -1,4 +1,5 @@
-//! The choice of the read whose context a write carries: that of its own visit, an earlier one, or one of another key.
+//! The choice of the read whose context a write carries: that of its own visit, an earlier one, or one of
+//! another key.
 
 use cartwheel_core::Answer;
 use cartwheel_core::version::Siblings;
@@ -8,7 +9,8 @@ use crate::scenario::{ContextSpec, Probability};
 use crate::simulator::streams::Stream;
 
 impl Clients {
-    /// Returns the read that `client` uses instead of `read`, with its time, if the visit has a stale or foreign context.
+    /// Returns the read that `client` uses instead of `read`, with its time, if the visit has a stale or
+    /// foreign context.
     pub(super) fn choose_other_read(
         &mut self,
         client: usize,
@@ -28,7 +30,8 @@ impl Clients {
         let other = match visit.context {
             ContextSpec::Read | ContextSpec::None => None,
             ContextSpec::Stale => state.earlier_reads.remove(&key),
-            // Contexts pass only to keys with higher numbers. If one came back to its own key inside another context, it would legitimately supersede versions that its client never saw.
+            // Contexts pass only to keys with higher numbers. If one came back to its own key inside another
+            // context, it would legitimately supersede versions that its client never saw.
             ContextSpec::Foreign => {
                 state.earlier_reads.extract_if(..key, |_, _| true).next().map(|(_, (other, at_ns))| {
                     (Answer { siblings: Siblings::default(), seen: Some(other.context()), ..other }, at_ns)
@@ -42,7 +45,8 @@ impl Clients {
     }
 }
 
-/// Consumes no random number if the probability is 0, so that a disabled setting does not change the run of a seed.
+/// Consumes no random number if the probability is 0, so that a disabled setting does not change the run of a
+/// seed.
 pub(super) fn happens(stream: &mut Stream, probability: Probability) -> bool {
     probability.value() > 0.0 && stream.happens(probability.chance())
 }

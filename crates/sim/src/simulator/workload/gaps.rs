@@ -5,7 +5,9 @@ use std::ops::Range;
 
 use crate::simulator::lookup::Lookup;
 
-/// The gaps in service. A gap starts when a request is sent, and ends when any request for its key succeeds. If no request is in flight after a failure, the gap ends with that failure, unless the next request fails too.
+/// The gaps in service. A gap starts when a request is sent, and ends when any request for its key succeeds.
+/// If no request is in flight after a failure, the gap ends with that failure, unless the next request fails
+/// too.
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
     keys: Lookup<usize, KeyService>,
@@ -23,7 +25,8 @@ struct KeyService {
 }
 
 impl Gaps {
-    /// Registers a request, replacing any earlier one of `client`. After a crash, `sent_ns` is the time of the client's restart.
+    /// Registers a request, replacing any earlier one of `client`. After a crash, `sent_ns` is the time of
+    /// the client's restart.
     pub fn begin(&mut self, client: usize, key: usize, sent_ns: u64) {
         if let Some((key, sent_ns)) = self.of_client.insert(client, (key, sent_ns)) {
             self.waiting.remove(&(key, sent_ns, client));

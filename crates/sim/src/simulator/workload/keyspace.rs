@@ -97,7 +97,8 @@ impl Keyspace {
         }
     }
 
-    /// Returns the next key to insert. Once all keys exist, wraps around to the oldest, which is then overwritten.
+    /// Returns the next key to insert. Once all keys exist, wraps around to the oldest, which is then
+    /// overwritten.
     pub fn insert(&mut self) -> usize {
         self.newest = (self.newest + 1) % self.keys.len();
         self.existing = self.existing.max(self.newest + 1);

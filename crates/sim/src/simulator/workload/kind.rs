@@ -44,7 +44,8 @@ impl KindSpec {
         })
     }
 
-    /// Applies a write to the items that were read, for any workload but carts. Returns the edit, and a description for the report.
+    /// Applies a write to the items that were read, for any workload but carts. Returns the edit, and a
+    /// description for the report.
     pub(super) fn change(&self, items: &mut Items, WriteId(number): WriteId) -> (Edit, String) {
         let (edit, what) = match self {
             Self::Counters { .. } if items.len() < INCREMENTS_MAX => {

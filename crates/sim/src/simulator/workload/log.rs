@@ -125,7 +125,8 @@ impl RequestLog {
         self.begin_write(client, key * self.fields.len() + field, id, change, seen);
     }
 
-    /// Returns the write that assigned the register's value. ID 0, which no write has, stands for a value that nobody assigned.
+    /// Returns the write that assigned the register's value. ID 0, which no write has, stands for a value
+    /// that nobody assigned.
     fn assignment(&self, value: &DataType, path: &Path) -> Option<WriteId> {
         Some(self.assignments.get(&changes::register_value(value, path)?).copied().unwrap_or(WriteId(0)))
     }
@@ -141,7 +142,8 @@ impl RequestLog {
         Some(&mut self.histories[history].writes.iter_mut().rfind(|write| write.id == id)?.attempts)
     }
 
-    /// Logs the start of an attempt at the zero-based `node`. This and the next three methods do nothing while `client` is reading.
+    /// Logs the start of an attempt at the zero-based `node`. This and the next three methods do nothing
+    /// while `client` is reading.
     pub fn begin_attempt(&mut self, client: usize, node: usize, began_ns: u64) {
         let node = NodeIndex::from_position(node).number();
         let outcome = Outcome::Unknown;
@@ -221,19 +223,20 @@ impl RequestLog {
             (KeyKind::Counter, value) => {
                 Reading::Sum(value.map(|value| changes::counter_value(value, path)).sum())
             }
-            (KeyKind::Set, value) => {
-                Reading::Elements(value.flat_map(|merged| changes::elements(merged, path)).map(text).collect())
-            }
-            (_, value) => {
-                Reading::Versions(value.filter_map(|merged| Some((self.assignment(merged, path)?, 0))).collect())
-            }
+            (KeyKind::Set, value) => Reading::Elements(
+                value.flat_map(|merged| changes::elements(merged, path)).map(text).collect(),
+            ),
+            (_, value) => Reading::Versions(
+                value.filter_map(|merged| Some((self.assignment(merged, path)?, 0))).collect(),
+            ),
         };
         self.fields.iter().map(reading).collect()
     }
 
     /// Returns the start time of the oldest attempt that the `Writable` checker needs to examine.
     pub fn first_failure_ns(&self) -> Option<u64> {
-        let attempts = self.histories.iter().flat_map(|history| &history.writes).flat_map(|write| &write.attempts);
+        let attempts =
+            self.histories.iter().flat_map(|history| &history.writes).flat_map(|write| &write.attempts);
         let is_open = |attempt: &&Attempt| attempt.failure.is_some() || attempt.ended_ns == u64::MAX;
         attempts.filter(is_open).map(|attempt| attempt.began_ns).min()
     }
@@ -265,7 +268,8 @@ impl RequestLog {
         self.assignments.retain(|_, id| !ids.contains(id));
         let remembered: BTreeSet<WriteId> = self.changes.values().copied().collect();
         for KeyHistory { writes, .. } in &mut self.histories {
-            // The checker treats an add as unobserved if it started after the last read of a remove, so that remove must be kept.
+            // The checker treats an add as unobserved if it started after the last read of a remove, so that
+            // remove must be kept.
             let mut last_reads: BTreeMap<&str, (u64, WriteId)> = BTreeMap::new();
             for write in writes.iter().filter(|write| write.outcome() == Outcome::Acked) {
                 let Change::Remove { elements, read_ns } = &write.change else { continue };
@@ -286,7 +290,8 @@ impl RequestLog {
 }
 
 fn versions(truth: &Truth, state: &Siblings) -> Reading {
-    let tagged = state.versions().iter().filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))));
+    let tagged =
+        state.versions().iter().filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))));
     Reading::Versions(tagged.collect())
 }
 

@@ -1,6 +1,9 @@
-//! Accounting for puts without a read. In buckets that keep a single value, such a put replaces all earlier values.
+//! Accounting for puts without a read. In buckets that keep a single value, such a put replaces all earlier
+//! values.
 //!
-//! The checker reports a missing write as lost unless a later client had seen it. In these buckets that is too strict: a write acknowledged before such a put started is overwritten, as both clients expect, even if the nodes had already dropped it in favour of a concurrent write.
+//! The checker reports a missing write as lost unless a later client had seen it. In these buckets that is
+//! too strict: a write acknowledged before such a put started is overwritten, as both clients expect, even if
+//! the nodes had already dropped it in favour of a concurrent write.
 //!
 //! A client that reads before it writes replaces only what it has read.
 
@@ -10,7 +13,9 @@ use cartwheel_core::Key;
 use super::Clients;
 
 impl Clients {
-    /// Removes from `lost` the writes that later puts have overwritten. `replacement` returns the write in favour of which the nodes dropped a lost one, and `one_value_since` the time since which a key has kept a single value.
+    /// Removes from `lost` the writes that later puts have overwritten. `replacement` returns the write in
+    /// favour of which the nodes dropped a lost one, and `one_value_since` the time since which a key has
+    /// kept a single value.
     pub(crate) fn remove_overwritten(
         &self,
         lost: &mut Vec<LostWrite>,
@@ -34,7 +39,8 @@ impl Clients {
         }
     }
 
-    /// Returns the writes that the next put without a read will overwrite, on keys that receive such puts. Their fate is still undecided.
+    /// Returns the writes that the next put without a read will overwrite, on keys that receive such puts.
+    /// Their fate is still undecided.
     pub(crate) fn not_yet_overwritten(&self) -> impl Iterator<Item = (&Key, WriteId)> {
         self.history.acked().filter_map(|write| {
             let key = self.truth.key_of(write.id)?;

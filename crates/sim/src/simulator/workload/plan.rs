@@ -1,4 +1,5 @@
-//! The plan of each visit, chosen at random or listed in the scenario. Choices are recorded, so that the run can be expanded into explicit steps.
+//! The plan of each visit, chosen at random or listed in the scenario. Choices are recorded, so that the run
+//! can be expanded into explicit steps.
 
 use super::clients::Clients;
 use super::contexts::happens;

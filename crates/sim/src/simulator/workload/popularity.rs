@@ -1,6 +1,8 @@
 //! Popularity ranks that follow Zipf's law exactly.
 //!
-//! YCSB's generator approximates the law with floating-point numbers. This table of cumulative integer weights is exact, and the same on every platform. Its first m ranks follow the law for m keys, so keys can be added later.
+//! YCSB's generator approximates the law with floating-point numbers. This table of cumulative integer
+//! weights is exact, and the same on every platform. Its first m ranks follow the law for m keys, so keys can
+//! be added later.
 
 use crate::simulator::streams::Stream;
 

@@ -1,4 +1,5 @@
-//! Queueing of visits between their arrival and their start. A visit waits while its client is busy, and is missed if that takes too long.
+//! Queueing of visits between their arrival and their start. A visit waits while its client is busy, and is
+//! missed if that takes too long.
 
 use super::client::{Arrival, FinishedRequest, NextStep};
 use super::clients::Clients;
@@ -43,7 +44,9 @@ impl Clients {
         Some(Arrival { at_ns, is_waiting: at_ns < now_ns.min(self.end_ns), row })
     }
 
-    /// Returns whether the next visit of `client` starts although `duration` is over. It does if it arrived before the end and has waited at most one `request_timeout`. Otherwise even a healthy run would miss its last few visits.
+    /// Returns whether the next visit of `client` starts although `duration` is over. It does if it arrived
+    /// before the end and has waited at most one `request_timeout`. Otherwise even a healthy run would miss
+    /// its last few visits.
     pub fn has_late_visit(&self, client: usize, now_ns: u64) -> bool {
         let is_in_time = |arrival: Arrival| now_ns <= arrival.at_ns.saturating_add(self.late_ns_max);
         self.has_arrived(client) && self.clients[client].arrival.is_some_and(is_in_time)
@@ -53,7 +56,8 @@ impl Clients {
         self.clients[client].arrival.is_some_and(|arrival| arrival.at_ns < self.end_ns)
     }
 
-    /// Ends the visits of the idle `client`. Those that arrived within `duration` are missed and count as failed. `on_row` is called with the row of each.
+    /// Ends the visits of the idle `client`. Those that arrived within `duration` are missed and count as
+    /// failed. `on_row` is called with the row of each.
     pub fn end_visits(&mut self, client: usize, now_ns: u64, on_row: &mut dyn FnMut(&OperationRow<'_>)) {
         while self.has_arrived(client) {
             let VisitSpec { at, cart, does, .. } = self.take_visit(client, now_ns);
@@ -80,7 +84,8 @@ impl Clients {
     pub(super) fn take_visit(&mut self, client: usize, now_ns: u64) -> VisitSpec {
         let arrival = self.clients[client].arrival.take();
         let (at_ns, row) = arrival.map_or((now_ns, None), |next| (next.at_ns.min(now_ns), next.row));
-        // A seed then produces the same visits regardless of what the cluster does, which allows paired comparisons of runs.
+        // A seed then produces the same visits regardless of what the cluster does, which allows paired
+        // comparisons of runs.
         if !self.scripted && row.is_none() && self.clients[client].arrival_stream.is_some() {
             self.clients[client].stream = self.streams.of_arrival(client as u32, at_ns);
         }
@@ -106,7 +111,8 @@ impl Clients {
         visit
     }
 
-    /// Returns whether `does` starts with a read. Each row of a request file is a single request, so its deletes do not.
+    /// Returns whether `does` starts with a read. Each row of a request file is a single request, so its
+    /// deletes do not.
     pub(super) fn reads_first(&self, does: VisitAction) -> bool {
         does.reads_first() && !(does == VisitAction::Delete && self.playback.is_some())
     }

@@ -1,4 +1,5 @@
-//! Counts of the items removed from carts, and of the removals that a union of siblings undoes (section 4.4 of the Dynamo paper).
+//! Counts of the items removed from carts, and of the removals that a union of siblings undoes (section 4.4
+//! of the Dynamo paper).
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,8 @@ pub struct Removals {
     open: BTreeMap<u64, Vec<Removal>>,
     items: BTreeMap<WriteId, u64>,
     pub acknowledged: u64,
-    /// The number of acknowledged removals for which a get returned the item together with the removal, or with a version whose writer had seen it.
+    /// The number of acknowledged removals for which a get returned the item together with the removal, or
+    /// with a version whose writer had seen it.
     pub undone: u64,
 }
 
@@ -50,7 +52,8 @@ impl Removals {
     fn update(&mut self, item: u64, change: impl FnMut(&mut Removal)) {
         let Some(removals) = self.open.get_mut(&item) else { return };
         removals.iter_mut().for_each(change);
-        self.undone += removals.extract_if(.., |removal| removal.is_acknowledged && removal.is_undone).count() as u64;
+        self.undone +=
+            removals.extract_if(.., |removal| removal.is_acknowledged && removal.is_undone).count() as u64;
     }
 
     pub fn forget(&mut self, truth: &Truth) {

@@ -37,7 +37,8 @@ impl Clients {
         homes.map(|home| NodeIndex::from_id(*home).position()).filter(|home| *home < self.nodes).collect()
     }
 
-    /// Picks the node for a first attempt from the random `bits`. Every routing policy uses exactly one random number, so that runs that differ only in routing have the same visits.
+    /// Picks the node for a first attempt from the random `bits`. Every routing policy uses exactly one
+    /// random number, so that runs that differ only in routing have the same visits.
     pub(super) fn first_node(&self, client: usize, key: usize, bits: u64) -> usize {
         let pick = |count: usize| ((u128::from(bits) * count as u128) >> 64) as usize;
         let near = self.sites.near_nodes(client);
@@ -56,7 +57,8 @@ impl Clients {
         }
     }
 
-    /// Returns the node for a retry of a request that `client` first sent to `first`. The client tries the nodes in order, preferring known homes, and then nodes in its own zone.
+    /// Returns the node for a retry of a request that `client` first sent to `first`. The client tries the
+    /// nodes in order, preferring known homes, and then nodes in its own zone.
     pub(super) fn node_of_retry(&self, client: usize, key: usize, first: usize, retry: usize) -> usize {
         let near = self.sites.near_nodes(client);
         let homes = self.known_homes(key);
@@ -73,12 +75,14 @@ impl Clients {
         self.draws_of_visit(client, retry.into()).between(0, limit_ns)
     }
 
-    /// Returns how many nanoseconds `client` waits before sending the request that [`Self::on_response`] has just returned.
+    /// Returns how many nanoseconds `client` waits before sending the request that [`Self::on_response`] has
+    /// just returned.
     pub fn take_backoff_ns(&mut self, client: usize) -> u64 {
         std::mem::take(&mut self.clients[client].backoff_ns)
     }
 
-    /// Returns random numbers that depend only on the current visit, so that a scenario that lists it gets the same ones.
+    /// Returns random numbers that depend only on the current visit, so that a scenario that lists it gets
+    /// the same ones.
     pub(super) fn draws_of_visit(&self, client: usize, purpose: u64) -> Draws {
         let at_ns = self.clients[client].plan.as_ref().map_or(0, |visit| visit.at.ns());
         Draws::from([client as u64, at_ns, purpose].into_iter().fold(self.seed, mix))

@@ -1,4 +1,5 @@
-//! Client-side measurements of each finished request: how stale a get is, and which session guarantees it violates.
+//! Client-side measurements of each finished request: how stale a get is, and which session guarantees it
+//! violates.
 
 use cartwheel_core::version::Siblings;
 
@@ -19,7 +20,8 @@ pub(super) struct Sessions {
 impl Clients {
     /// Measures the request that [`Self::on_response`] has just ended, if any, and returns its row.
     ///
-    /// Reaping is not visible from the outside, so a get counts as reflecting a delete if it returns nothing that was deleted.
+    /// Reaping is not visible from the outside, so a get counts as reflecting a delete if it returns nothing
+    /// that was deleted.
     pub fn take_row(&mut self, now_ns: u64) -> Option<OperationRow<'_>> {
         let request = self.finished.take()?;
         let staleness = self.plain_read(&request).map(|returned| {
@@ -36,7 +38,8 @@ impl Clients {
         answer.map(|answer| &answer.siblings)
     }
 
-    /// Measures the staleness of a get that reflects the writes in `shown`. If the key keeps a single value, only writes that started after the returned one was acknowledged count as missed.
+    /// Measures the staleness of a get that reflects the writes in `shown`. If the key keeps a single value,
+    /// only writes that started after the returned one was acknowledged count as missed.
     pub(crate) fn measure_get(
         &mut self,
         request: &FinishedRequest,
@@ -55,7 +58,9 @@ impl Clients {
             newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
         }
         let mut staleness = Staleness::default();
-        for write in self.truth.unseen_writes(key, client, &shown).filter(|write| write.began_ns >= newer_from_ns) {
+        for write in
+            self.truth.unseen_writes(key, client, &shown).filter(|write| write.began_ns >= newer_from_ns)
+        {
             staleness.own_reads += u64::from(write.is_read);
             let Some(acked_ns) = write.acknowledged_ns.filter(|ns| *ns <= sent_ns) else { continue };
             staleness.versions += 1;

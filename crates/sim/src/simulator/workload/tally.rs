@@ -9,7 +9,8 @@ use crate::explanation::report::{Failures, Quantiles, Requests};
 #[derive(Debug, Default)]
 pub struct Tally {
     failed: Failures,
-    /// The number of successful requests for each exact latency. A histogram would round, so its percentiles would differ from those of the operation rows.
+    /// The number of successful requests for each exact latency. A histogram would round, so its percentiles
+    /// would differ from those of the operation rows.
     latencies_us: BTreeMap<u64, u64>,
     pub first_attempt: u64,
 }
@@ -22,7 +23,8 @@ pub enum AttemptFailure {
 }
 
 impl AttemptFailure {
-    /// Classifies a result. If it is `None`, the connection broke after the request `reached` a node, or else the client could not connect.
+    /// Classifies a result. If it is `None`, the connection broke after the request `reached` a node, or else
+    /// the client could not connect.
     pub(crate) fn of<T>(result: Option<Result<T, ClientError>>, reached: bool) -> Result<T, Self> {
         result.ok_or(if reached { Self::Disconnected } else { Self::Unreachable })?.map_err(Self::Error)
     }

@@ -1,6 +1,8 @@
-//! The transcript: every client request with its response, in order. It grows with the run, so it is kept only on demand.
+//! The transcript: every client request with its response, in order. It grows with the run, so it is kept
+//! only on demand.
 //!
-//! Both designs, and runs on real nodes, write it in the same way. It is checked for linearizability, and exported for Jepsen.
+//! Both designs, and runs on real nodes, write it in the same way. It is checked for linearizability, and
+//! exported for Jepsen.
 
 mod jepsen;
 mod registers;
@@ -81,7 +83,8 @@ impl Transcript {
         })
     }
 
-    /// Returns the next moment, never going back in time. A real client can be late for a visit, which then counts from when it was due.
+    /// Returns the next moment, never going back in time. A real client can be late for a visit, which then
+    /// counts from when it was due.
     fn next_moment(&mut self, now_ns: u64) -> Moment {
         self.latest = Moment { number: self.latest.number + 1, ns: self.latest.ns.max(now_ns) };
         self.latest

@@ -1,4 +1,5 @@
-//! The ground truth: which writes each writer had seen, regardless of what the servers' clocks and versions say.
+//! The ground truth: which writes each writer had seen, regardless of what the servers' clocks and versions
+//! say.
 
 mod measures;
 
@@ -89,7 +90,8 @@ impl Truth {
         let of_key = self.writes_by_key.entry(key).or_default();
         let place = of_key.first + of_key.ids.len();
         of_key.ids.push_back(id);
-        known_writes.forget_before(of_key.first.max(self.horizon.map_or(0, |horizon| place.saturating_sub(horizon))));
+        known_writes
+            .forget_before(of_key.first.max(self.horizon.map_or(0, |horizon| place.saturating_sub(horizon))));
         known_writes.insert(place);
         self.writes.insert(id, WriteRecord { key, place, known_writes, deletes, ..WriteRecord::default() });
         id
@@ -118,7 +120,8 @@ impl Truth {
         }
     }
 
-    /// Returns whether one client made both writes, and received the acknowledgement of `write` before it started `by`.
+    /// Returns whether one client made both writes, and received the acknowledgement of `write` before it
+    /// started `by`.
     pub fn follows(&self, by: WriteId, write: WriteId) -> bool {
         let Some(by) = self.get(by) else { return false };
         let Some(write) = self.get(write) else { return false };
@@ -147,7 +150,8 @@ impl Truth {
         self.get(write).and_then(|write| write.request).is_some_and(|request| self.is_repeated(request))
     }
 
-    /// Returns the unique request ID of the write of `value`. Its client may have sent it under another write's ID.
+    /// Returns the unique request ID of the write of `value`. Its client may have sent it under another
+    /// write's ID.
     pub(crate) fn own_request(&self, sent: RequestId, value: &Value) -> RequestId {
         let Value::Data(bytes) = value else { return sent };
         self.of_value(bytes).and_then(|write| self.get(write)?.request).unwrap_or(sent)
@@ -161,7 +165,8 @@ impl Truth {
         self.by_request.get(&request).copied()
     }
 
-    /// Returns the write that created `version`, identified by the ID in a plain value, or else by the request.
+    /// Returns the write that created `version`, identified by the ID in a plain value, or else by the
+    /// request.
     pub fn of_version(&self, version: &Version) -> Option<WriteId> {
         match &version.value {
             Value::Data(bytes) if !self.is_unknown => self.of_value(bytes),
@@ -232,7 +237,8 @@ impl Truth {
     }
 
     pub(crate) fn is_obsolete(&self, write: WriteId, obsolete: &Obsolete) -> bool {
-        self.get(write).is_some_and(|record| obsolete.floors.get(&record.key).is_some_and(|floor| record.place < *floor))
+        self.get(write)
+            .is_some_and(|record| obsolete.floors.get(&record.key).is_some_and(|floor| record.place < *floor))
     }
 
     /// Discards the obsolete writes. `is_old` returns whether all nodes have finished with a request.

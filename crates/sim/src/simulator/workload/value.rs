@@ -1,4 +1,5 @@
-//! The encoding of the values that workloads write. Each holds the ID of its write and a set of numbers, such as cart items.
+//! The encoding of the values that workloads write. Each holds the ID of its write and a set of numbers, such
+//! as cart items.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel_check::WriteId;

@@ -3,9 +3,11 @@
 /// A set of writes of one key. Each write is represented by its index among the writes of the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WriteSet {
-    /// The index before which the run has forgotten all writes. The set says nothing about those, and stores no words for them.
+    /// The index before which the run has forgotten all writes. The set says nothing about those, and stores
+    /// no words for them.
     floor: usize,
-    /// The first words of the bit set, stored inline. Most keys have so few writes that their sets never allocate.
+    /// The first words of the bit set, stored inline. Most keys have so few writes that their sets never
+    /// allocate.
     first: [u64; WriteSet::FIRST_WORDS],
     rest: Vec<u64>,
 }
@@ -63,7 +65,9 @@ impl WriteSet {
     }
 
     fn words_without(&self, other: &Self) -> impl Iterator<Item = (usize, u64)> {
-        let left = self.words().map(|(word_index, word)| (word_index, word & !other.word(word_index) & other.remembered(word_index)));
+        let left = self.words().map(|(word_index, word)| {
+            (word_index, word & !other.word(word_index) & other.remembered(word_index))
+        });
         left.filter(|(_, word)| *word != 0)
     }
 

@@ -83,7 +83,8 @@ impl Clients {
         PendingWrite { id, value: encode(id, &items, self.choose_size(client)), seen, edit, what }
     }
 
-    /// Adds the item `new` to the cart, or removes an item. Returns the edit, and a description for the report.
+    /// Adds the item `new` to the cart, or removes an item. Returns the edit, and a description for the
+    /// report.
     fn change_cart(
         &mut self,
         client: usize,

@@ -18,7 +18,11 @@ const REFUSAL_SPAN: Duration = Duration::from_mins(1);
 impl DatabaseState {
     fn room(&self) -> Room {
         let last_reclaim = lock(&self.tasks.state).last_reclaim;
-        if last_reclaim.is_some_and(|last| last.elapsed() < REFUSAL_SPAN) { Room::Lacking } else { Room::Enough }
+        if last_reclaim.is_some_and(|last| last.elapsed() < REFUSAL_SPAN) {
+            Room::Lacking
+        } else {
+            Room::Enough
+        }
     }
 
     /// Waits for work, and returns whether it includes a compaction, or `None` if the database is closing.
@@ -54,7 +58,8 @@ impl DatabaseState {
         loop {
             self.update_merge_bytes();
             let Some(compacts) = self.await_merges(&mut schedule) else { return };
-            // Failed flushes and merges leave files behind, which may take the space that the next merge needs.
+            // Failed flushes and merges leave files behind, which may take the space that the next merge
+            // needs.
             self.trees.iter().for_each(Tree::remove_leftovers);
             let merged = self.merge_in_turns().and_then(|()| self.compact_or_prune(compacts));
             self.tasks.change(|state| {
@@ -74,7 +79,8 @@ impl DatabaseState {
         }
     }
 
-    /// Runs a compaction, or prunes the removal log. This work is optional, so only damage counts as a failure.
+    /// Runs a compaction, or prunes the removal log. This work is optional, so only damage counts as a
+    /// failure.
     fn compact_or_prune(&self, compacts: bool) -> Result<(), EngineError> {
         let done = if compacts {
             self.compact()
@@ -94,7 +100,8 @@ impl DatabaseState {
         }
     }
 
-    /// Runs all necessary merges, round-robin across the keyspaces. Merging the records can take minutes, and meanwhile every flush also adds a table to the small keyspaces.
+    /// Runs all necessary merges, round-robin across the keyspaces. Merging the records can take minutes, and
+    /// meanwhile every flush also adds a table to the small keyspaces.
     pub(super) fn merge_in_turns(&self) -> Result<(), EngineError> {
         let mut has_merged = true;
         while has_merged {
@@ -106,7 +113,8 @@ impl DatabaseState {
         Ok(())
     }
 
-    /// Runs the next merge in `tree`, and returns whether there was one. If space is low, runs all of them and returns `false`.
+    /// Runs the next merge in `tree`, and returns whether there was one. If space is low, runs all of them
+    /// and returns `false`.
     fn merge(&self, tree: &Tree) -> Result<bool, EngineError> {
         let Limits { table_bytes, merged_flushes, .. } = self.limits();
         let usual = Merge::Usual { table_bytes, flushes: merged_flushes };

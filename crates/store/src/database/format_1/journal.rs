@@ -1,4 +1,5 @@
-//! A reader for the format 1 journal, written by fjall 3. Its files are `0.jnl`, `1.jnl` and so on, each holding batches followed by zero padding.
+//! A reader for the format 1 journal, written by fjall 3. Its files are `0.jnl`, `1.jnl` and so on, each
+//! holding batches followed by zero padding.
 //!
 //! A batch, with all numbers in little-endian order:
 //!
@@ -16,7 +17,8 @@
 //! | 8, 2, 4, 4 | the keyspace; the lengths of the key, of the value, and of the value as stored here |
 //! | ... | the key, then the value |
 //!
-//! fjall itself is unsuitable for reading the journal. It refuses to open one with a hole in its last batch, which a power cut can leave, and after some bit flips it silently drops all later batches.
+//! fjall itself is unsuitable for reading the journal. It refuses to open one with a hole in its last batch,
+//! which a power cut can leave, and after some bit flips it silently drops all later batches.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -48,7 +50,8 @@ pub struct DamageReport {
     pub is_torn: bool,
 }
 
-/// Passes every readable batch of a file and its sequence number to `take`. `last` tracks the last sequence number across all files.
+/// Passes every readable batch of a file and its sequence number to `take`. `last` tracks the last sequence
+/// number across all files.
 pub fn read(bytes: &[u8], last: &mut Option<u64>, mut take: impl FnMut(u64, Vec<Entry>)) -> DamageReport {
     let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     let mut rest = &bytes[..end];
@@ -110,7 +113,8 @@ impl<'a> Reader<'a> {
         let is_intact = self.byte()? == END
             && u64::from_le_bytes(self.array()?) == xxh3_64(written)
             && self.bytes(TRAILER.len())? == TRAILER;
-        // Entries are decoded only after the checksum is verified, because decompression allocates based on the stored length.
+        // Entries are decoded only after the checksum is verified, because decompression allocates based on
+        // the stored length.
         let entries = is_intact.then(|| entries.into_iter().map(StoredEntry::decode).collect::<Option<_>>());
         Some((sequence, entries??))
     }

@@ -1,4 +1,5 @@
-//! Tests of what the store assumes about `lsm-tree`. If one fails after an upgrade, the code that relies on it must change too.
+//! Tests of what the store assumes about `lsm-tree`. If one fails after an upgrade, the code that relies on
+//! it must change too.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Salvaging of damaged tables. Each table is read on its own, so its damage cannot hide anything in the others.
+//! Salvaging of damaged tables. Each table is read on its own, so its damage cannot hide anything in the
+//! others.
 
 use std::fs::{self, File};
 use std::iter;
@@ -24,7 +25,9 @@ pub type Versions = Box<dyn Iterator<Item = lsm_tree::Result<InternalValue>> + S
 pub type FoundGaps = Arc<Mutex<Vec<Tokens>>>;
 
 impl Tree {
-    /// Replaces a damaged `table` with one that holds its readable entries. If there are gaps, `note_gaps` must record them durably. The tree must be reopened afterwards. After a crash, the new table may still be listed with the old checksum, and is then rewritten again.
+    /// Replaces a damaged `table` with one that holds its readable entries. If there are gaps, `note_gaps`
+    /// must record them durably. The tree must be reopened afterwards. After a crash, the new table may still
+    /// be listed with the old checksum, and is then rewritten again.
     pub fn rewrite(
         &self,
         super::Table(table): &super::Table,
@@ -56,7 +59,8 @@ impl Tree {
     }
 }
 
-/// Reads a possibly damaged table. A truncated table cannot be opened, but its first blocks can still be read.
+/// Reads a possibly damaged table. A truncated table cannot be opened, but its first blocks can still be
+/// read.
 pub fn read_table(file: &Path, gaps: &FoundGaps) -> Versions {
     let cache = Arc::new(Cache::with_capacity_bytes(0));
     let error = match Table::recover(file.to_owned(), Checksum::from_raw(0), 0, 0, cache, None, false, false)
@@ -72,7 +76,8 @@ pub fn read_table(file: &Path, gaps: &FoundGaps) -> Versions {
     Box::new(Scanner::new(file, usize::MAX, compression, 0).into_iter().flatten().take_while(Result::is_ok))
 }
 
-/// Reads a table through its index. After an error, it retries without the index, and then skips past the damage.
+/// Reads a table through its index. After an error, it retries without the index, and then skips past the
+/// damage.
 struct TableReader {
     table: Table,
     versions: Versions,
@@ -93,7 +98,9 @@ impl TableReader {
             && let Ok(versions) = self.table.scan()
         {
             let last = self.last.clone();
-            return Box::new(versions.filter(move |read| !read.as_ref().is_ok_and(|version| version.key.user_key <= last)));
+            return Box::new(
+                versions.filter(move |read| !read.as_ref().is_ok_and(|version| version.key.user_key <= last)),
+            );
         }
         tracing::error!(table = %self.table.path.display(), "a range of keys cannot be read");
         let end = self.find_gap_end();
@@ -105,10 +112,12 @@ impl TableReader {
         Box::new(self.table.range(end..))
     }
 
-    /// Finds the first position after the last key at which entries are readable again, by exponential and then binary search.
+    /// Finds the first position after the last key at which entries are readable again, by exponential and
+    /// then binary search.
     fn find_gap_end(&self) -> Option<Slice> {
         let position = |prefix: u128| Slice::from(prefix.to_be_bytes());
-        let is_readable = |prefix| self.table.range(position(prefix)..).next().is_none_or(|read| read.is_ok());
+        let is_readable =
+            |prefix| self.table.range(position(prefix)..).next().is_none_or(|read| read.is_ok());
         let mut prefix = [0; PREFIX_BYTES];
         let known = self.last.len().min(PREFIX_BYTES);
         prefix[..known].copy_from_slice(&self.last[..known]);

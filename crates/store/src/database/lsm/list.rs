@@ -14,7 +14,8 @@ use crate::file_system::{replace, sync_directory};
 use crate::sync::lock;
 
 impl Tree {
-    /// Takes the lock that the library holds while it changes the list. The holder cannot query the current list.
+    /// Takes the lock that the library holds while it changes the list. The holder cannot query the current
+    /// list.
     pub fn lock_list(&self) -> impl Sized {
         self.inner.get_version_history_lock()
     }
@@ -32,7 +33,8 @@ impl Tree {
         self.change_list(|tree| tree.register_tables(tables, None, None, &[], DROP_OLD_VERSIONS))
     }
 
-    /// Runs `change`, which may replace the table list. On failure, restores the old list on disk if possible.
+    /// Runs `change`, which may replace the table list. On failure, restores the old list on disk if
+    /// possible.
     pub(super) fn change_list(
         &self,
         change: impl FnOnce(&lsm_tree::Tree) -> lsm_tree::Result<()>,
@@ -41,7 +43,9 @@ impl Tree {
         Ok(change(&self.inner).inspect_err(|_| drop(self.undo_failed_change()))?)
     }
 
-    /// Points `current` back at the table list that the tree is using. A change can fail after `current` already points at the next list, and a retry would start by truncating that file. `current` is overwritten in place because the disk may be full; it fits in one sector.
+    /// Points `current` back at the table list that the tree is using. A change can fail after `current`
+    /// already points at the next list, and a retry would start by truncating that file. `current` is
+    /// overwritten in place because the disk may be full; it fits in one sector.
     fn undo_failed_change(&self) -> Result<(), EngineError> {
         // No retry may start in the meantime, because it could write the same list and succeed.
         static UNDOING: Mutex<()> = Mutex::new(());
@@ -82,7 +86,8 @@ pub struct ListedTable {
     pub sequence_offset: SeqNo,
 }
 
-/// Reads the table list and verifies its checksum, which `lsm-tree` stores but never checks. After a single bit flip, the library could read a shorter list and delete the tables missing from it.
+/// Reads the table list and verifies its checksum, which `lsm-tree` stores but never checks. After a single
+/// bit flip, the library could read a shorter list and delete the tables missing from it.
 pub fn read(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
     let (current, number) = current(path)?;
     let list = fs::read(path.join(format!("v{number}"))).unwrap_or_default();
@@ -91,7 +96,9 @@ pub fn read(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
     is_intact.then(|| parse(&list)).flatten().ok_or_else(|| EngineError::damaged(&current, reason))
 }
 
-/// Parses a table list. The file ends with an index of its sections: offset (8 bytes), length (8), name length (2) and name. The `tables` section holds the levels, their runs and their tables, each sequence prefixed with its count.
+/// Parses a table list. The file ends with an index of its sections: offset (8 bytes), length (8), name
+/// length (2) and name. The `tables` section holds the levels, their runs and their tables, each sequence
+/// prefixed with its count.
 fn parse(list: &[u8]) -> Option<Vec<ListedTable>> {
     const TABLE_BYTES: usize = 33;
     let name = list.windows(8).rposition(|bytes| bytes == b"\x06\0tables")?;

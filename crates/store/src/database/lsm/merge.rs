@@ -1,4 +1,5 @@
-//! The merges that the store asks `lsm-tree` to run. The library has no strategy for most of them, so they are expressed as extreme settings of its leveled strategy.
+//! The merges that the store asks `lsm-tree` to run. The library has no strategy for most of them, so they
+//! are expressed as extreme settings of its leveled strategy.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -33,7 +34,8 @@ pub enum Merge {
     Full { table_bytes: u64 },
     /// Merges all tables of two levels into the lower one.
     Join { upper: u8, lower: u8 },
-    /// Merges the new tables into the next non-empty level, and splits its `bytes` into many tables. Returned by [`Tree::prepare_division`].
+    /// Merges the new tables into the next non-empty level, and splits its `bytes` into many tables. Returned
+    /// by [`Tree::prepare_division`].
     Division { bytes: u64 },
 }
 
@@ -73,7 +75,8 @@ impl Tree {
             .then(|| ReplacedTables::open(replaced.map(|table| table.path.as_path()))))
     }
 
-    /// Returns the size of the entries in each level, which is what `lsm-tree` bases its merges on. The first level holds the tables of unmerged flushes.
+    /// Returns the size of the entries in each level, which is what `lsm-tree` bases its merges on. The first
+    /// level holds the tables of unmerged flushes.
     pub fn level_bytes(&self) -> Vec<u64> {
         self.inner.current_version().iter_levels().map(|level| level.size()).collect()
     }
@@ -83,7 +86,10 @@ impl Tree {
         self.table_sizes().iter().rev().skip(1).flatten().map(|table| table.disk_bytes).sum()
     }
 
-    /// Returns an upper bound on the bytes that the next merge writes. That merge either combines all new tables with the entire first level below them, or combines a few tables of one level with the tables they overlap in the next. In the second case, it covers at most [`MERGED_TABLES_MAX`] tables' worth of entries.
+    /// Returns an upper bound on the bytes that the next merge writes. That merge either combines all new
+    /// tables with the entire first level below them, or combines a few tables of one level with the tables
+    /// they overlap in the next. In the second case, it covers at most [`MERGED_TABLES_MAX`] tables' worth of
+    /// entries.
     pub fn merge_bytes(&self, table_bytes: u64, flushes: u8) -> u64 {
         let levels = self.table_sizes();
         let new: u64 = levels[0].iter().map(|table| table.disk_bytes).sum();
@@ -98,7 +104,8 @@ impl Tree {
         disk_bytes_max(self.table_sizes().concat(), MERGED_TABLES_MAX * self.drain_table_bytes(table_bytes))
     }
 
-    /// Returns the table size to use for [`Merge::Drain`]. A table holds at least one value, so it can be far larger than `table_bytes`, and the library would refuse to merge even a few such tables.
+    /// Returns the table size to use for [`Merge::Drain`]. A table holds at least one value, so it can be far
+    /// larger than `table_bytes`, and the library would refuse to merge even a few such tables.
     pub fn drain_table_bytes(&self, table_bytes: u64) -> u64 {
         let last_level = self.table_sizes().pop().unwrap_or_default();
         let largest = last_level.iter().map(|table| table.entry_bytes).max().unwrap_or(0);
@@ -111,13 +118,16 @@ impl Tree {
         levels.map(|level| level.iter().flat_map(|run| run.iter()).map(TableSize::of).collect()).collect()
     }
 
-    /// Prepares a division. `lsm-tree` only re-splits a level when it merges new tables into it, so this adds one table per part. Each deletes a key that cannot exist, because all real keys are longer.
+    /// Prepares a division. `lsm-tree` only re-splits a level when it merges new tables into it, so this adds
+    /// one table per part. Each deletes a key that cannot exist, because all real keys are longer.
     pub fn prepare_division(&self, bytes: u64) -> Result<Merge, EngineError> {
         self.add_deletes((0..PARTS).map(|part| vec![part << 2 | 2]))?;
         Ok(Merge::Division { bytes })
     }
 
-    /// Prepares a division that separates even a few small entries. A table can only end at a block boundary, so each part gets a full block of deletes. Their keys cannot exist, because every real key of that length contains a zero byte.
+    /// Prepares a division that separates even a few small entries. A table can only end at a block boundary,
+    /// so each part gets a full block of deletes. Their keys cannot exist, because every real key of that
+    /// length contains a zero byte.
     pub fn prepare_fine_division(&self, bytes: u64) -> Result<Merge, EngineError> {
         let key = |part: u8, number: u8| {
             [&[part << 2 | 2], &[u8::MAX; FILLING_KEY_BYTES - 2][..], &[number]].concat()

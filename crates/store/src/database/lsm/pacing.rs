@@ -1,6 +1,9 @@
-//! Pacing of flushes and merges. Their disk I/O is split into small steps, so that journal syncs can run in between.
+//! Pacing of flushes and merges. Their disk I/O is split into small steps, so that journal syncs can run in
+//! between.
 //!
-//! `lsm-tree` syncs a table only once it is complete, and deletes replaced tables all at once. A journal sync would then have to wait for the disk to write or discard dozens of megabytes, which takes hundreds of milliseconds.
+//! `lsm-tree` syncs a table only once it is complete, and deletes replaced tables all at once. A journal sync
+//! would then have to wait for the disk to write or discard dozens of megabytes, which takes hundreds of
+//! milliseconds.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,11 +21,13 @@ use super::table;
 use crate::yielding::Turns;
 
 const SYNC_STEP_BYTES: usize = 512 << 10;
-/// The length of a pause relative to the step before it. A request waits for the disk several times, and without pauses it would queue behind another step each time.
+/// The length of a pause relative to the step before it. A request waits for the disk several times, and
+/// without pauses it would queue behind another step each time.
 const PAUSE_FACTOR: u32 = 3;
 /// After a disk stall, a longer pause would only delay the work.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
-/// Flushes and merges number their tables from the same counter, so an unfinished table is always among the newest few.
+/// Flushes and merges number their tables from the same counter, so an unfinished table is always among the
+/// newest few.
 const NEWEST_TABLES: u64 = 8;
 const FREE_STEP_BYTES: u64 = 4 << 20;
 /// The most replaced tables to keep open, since each uses a file descriptor.
@@ -30,7 +35,8 @@ const REPLACED_TABLES_MAX: usize = 64;
 /// How long a merge waits for readers to release the tables that it replaced.
 const READERS_WAIT: Duration = Duration::from_millis(100);
 
-/// Checks that tell flushes and merges whether they have time to pause and space to continue. The trees are opened before their database, which installs the checks later. Until then, nothing pauses or stops.
+/// Checks that tell flushes and merges whether they have time to pause and space to continue. The trees are
+/// opened before their database, which installs the checks later. Until then, nothing pauses or stops.
 #[derive(Clone, Default)]
 pub struct Slack(Arc<AssertUnwindSafe<SlackChecks>>);
 
@@ -60,7 +66,8 @@ impl Slack {
     }
 }
 
-/// Paces one flush or merge: syncs the unfinished tables in small steps, pauses after each step, and yields the CPU to other threads.
+/// Paces one flush or merge: syncs the unfinished tables in small steps, pauses after each step, and yields
+/// the CPU to other threads.
 #[derive(Clone)]
 pub struct Pacer {
     folder: PathBuf,
@@ -87,7 +94,8 @@ impl Pacer {
         }
     }
 
-    /// Accounts for an entry, and syncs and pauses if a step is complete. An error must fail the flush or merge, because the final sync of the table may not report it again.
+    /// Accounts for an entry, and syncs and pauses if a step is complete. An error must fail the flush or
+    /// merge, because the final sync of the table may not report it again.
     pub fn before_entry(&mut self, bytes: usize) -> io::Result<()> {
         self.turns.yield_if_due();
         let began = *self.step_began.get_or_insert_with(Instant::now);
@@ -133,7 +141,8 @@ impl CompactionFilter for Pacer {
     }
 }
 
-/// Gives each merge of a tree a [`Pacer`]. The factory is needed to open the tree, so the pacer is set afterwards.
+/// Gives each merge of a tree a [`Pacer`]. The factory is needed to open the tree, so the pacer is set
+/// afterwards.
 #[derive(Default)]
 pub struct PacedMerges(pub OnceLock<Pacer>);
 
@@ -147,7 +156,8 @@ impl Factory for PacedMerges {
     }
 }
 
-/// Open handles to replaced tables, so that when `lsm-tree` deletes them, they are unlinked but their space is not freed yet.
+/// Open handles to replaced tables, so that when `lsm-tree` deletes them, they are unlinked but their space
+/// is not freed yet.
 pub struct ReplacedTables(Vec<File>);
 
 impl ReplacedTables {
@@ -157,7 +167,8 @@ impl ReplacedTables {
         Self(large.take(REPLACED_TABLES_MAX).collect())
     }
 
-    /// Frees the space in small steps. After an error, the rest of that table is freed all at once when its file is closed.
+    /// Frees the space in small steps. After an error, the rest of that table is freed all at once when its
+    /// file is closed.
     pub fn free(self) {
         let deadline = Instant::now() + READERS_WAIT;
         for file in self.0 {
@@ -166,7 +177,8 @@ impl ReplacedTables {
     }
 }
 
-/// Gradually truncates a deleted file. A file that is still linked at `deadline` is left intact, because a reader needs it or another directory shares it.
+/// Gradually truncates a deleted file. A file that is still linked at `deadline` is left intact, because a
+/// reader needs it or another directory shares it.
 fn shrink_if_deleted(file: &File, deadline: Instant) -> io::Result<()> {
     while file.metadata()?.nlink() > 0 {
         if Instant::now() >= deadline {
@@ -203,7 +215,8 @@ mod tests {
         assert_eq!(files.map(|file| file.metadata().expect("a length").len()), [0, bytes, bytes]);
     }
 
-    /// Adds a table that appears to be still being written. It links to `/dev/null`, which cannot be synced, so every sync shows up as an error.
+    /// Adds a table that appears to be still being written. It links to `/dev/null`, which cannot be synced,
+    /// so every sync shows up as an error.
     fn add_unfinished_table(tree: &Tree) {
         let path = table::path(&tree.config.path, tree.table_id_counter.next());
         std::os::unix::fs::symlink("/dev/null", path).expect("a link");

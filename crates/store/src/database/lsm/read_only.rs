@@ -1,4 +1,5 @@
-//! Read-only access to the tables of a tree. `lsm-tree` does not offer this: opening a tree deletes any files that are not in its list.
+//! Read-only access to the tables of a tree. `lsm-tree` does not offer this: opening a tree deletes any files
+//! that are not in its list.
 
 use std::fs;
 use std::path::{Path, PathBuf};

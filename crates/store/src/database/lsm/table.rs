@@ -47,21 +47,25 @@ impl Table {
         entries.map(|entry| Ok(from_internal(entry?)))
     }
 
-    /// Verifies the table's checksum. `keep_going` is called with the number of bytes in each step, and can stop the check early.
+    /// Verifies the table's checksum. `keep_going` is called with the number of bytes in each step, and can
+    /// stop the check early.
     ///
-    /// Bypasses the page cache if possible, because the cache may hide damage and holds data that clients need.
+    /// Bypasses the page cache if possible, because the cache may hide damage and holds data that clients
+    /// need.
     pub fn check(&self, keep_going: impl FnMut(u64) -> bool) -> Result<(), EngineError> {
         check_file(self.path(), self.0.checksum(), keep_going)
     }
 }
 
-/// Returns the disk space used by `table`. The size that `lsm-tree` reports covers only the data blocks. With long keys, the indexes are twice that size, and far more if the keys compress well.
+/// Returns the disk space used by `table`. The size that `lsm-tree` reports covers only the data blocks. With
+/// long keys, the indexes are twice that size, and far more if the keys compress well.
 pub fn disk_bytes(table: &lsm_tree::Table) -> u64 {
     let last_section = table.regions.metadata;
     (*last_section.offset() + u64::from(last_section.size()) + TRAILER_BYTES).next_multiple_of(BLOCK_BYTES)
 }
 
-/// Estimates an entry's overhead in a table, beyond its key and value. The last key of each block is repeated in up to two index levels, and the first and last keys of a table are repeated at its end.
+/// Estimates an entry's overhead in a table, beyond its key and value. The last key of each block is repeated
+/// in up to two index levels, and the first and last keys of a table are repeated at its end.
 pub fn index_bytes(key_bytes: usize, value_bytes: usize) -> usize {
     let block_bytes = BLOCK_BYTES as usize;
     3 * key_bytes * (key_bytes + value_bytes).min(block_bytes) / block_bytes

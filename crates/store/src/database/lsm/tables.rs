@@ -59,7 +59,8 @@ impl Tree {
         }
     }
 
-    /// Returns a predicate for whether any current table has a value for a key from before a given batch. An unreadable table is assumed to have one.
+    /// Returns a predicate for whether any current table has a value for a key from before a given batch. An
+    /// unreadable table is assumed to have one.
     pub fn earlier_values(&self) -> impl Fn(&[u8], u64) -> bool {
         let version = self.inner.current_version();
         move |key, sequence| {
@@ -67,7 +68,8 @@ impl Tree {
             let runs = version.iter_levels().flat_map(|level| level.iter());
             let mut earlier =
                 runs.filter_map(|run| run.get_for_key(key)).map(|table| table.get(key, sequence, hash));
-            earlier.any(|found| !found.is_ok_and(|found| found.is_none_or(|version| version.key.is_tombstone())))
+            earlier
+                .any(|found| !found.is_ok_and(|found| found.is_none_or(|version| version.key.is_tombstone())))
         }
     }
 }
@@ -91,7 +93,8 @@ impl Tables {
     }
 }
 
-/// Returns an equivalent range whose bounds are no longer than the longest possible key. `lsm-tree` panics otherwise.
+/// Returns an equivalent range whose bounds are no longer than the longest possible key. `lsm-tree` panics
+/// otherwise.
 fn within_key_limit((from, to): KeyRange) -> KeyRange {
     let cut = |bound: Bound<Vec<u8>>, at_limit: fn(Vec<u8>) -> Bound<Vec<u8>>| match bound {
         Bound::Included(key) | Bound::Excluded(key) if key.len() > KEY_BYTES_MAX => {

@@ -36,7 +36,8 @@ fn bounds_may_be_longer_than_a_key() {
     add(&tree, [vec![1], vec![2; KEY_BYTES_MAX], vec![3]], 1, Some(b""));
     let tables = tree.snapshot();
     let long = || Bound::Included(vec![2; KEY_BYTES_MAX + 1]);
-    let first_bytes = |range| tables.range(range).map(|entry| entry.expect("readable").0[0]).collect::<Vec<_>>();
+    let first_bytes =
+        |range| tables.range(range).map(|entry| entry.expect("readable").0[0]).collect::<Vec<_>>();
     assert_eq!(first_bytes((long(), Bound::Unbounded)), [3]);
     assert_eq!(first_bytes((Bound::Unbounded, long())), [1, 2]);
     assert_eq!(first_bytes((long(), long())), [0; 0]);
@@ -108,7 +109,8 @@ fn opening_read_only_changes_nothing() {
     }
 }
 
-/// Writes two tables with interleaved keys and damages one. Returns the number of readable keys and the number of gaps.
+/// Writes two tables with interleaved keys and damages one. Returns the number of readable keys and the
+/// number of gaps.
 fn read_after(damage: impl Fn(&mut [u8])) -> (usize, u64) {
     let (dir, tree) = new_tree();
     for table in 0..2 {

@@ -50,7 +50,8 @@ impl Caches {
         if let Some(file) = files.find(|file| file.try_exists().is_ok_and(|exists| !exists)) {
             return Err(EngineError::damaged(&file, "it is missing"));
         }
-        // The previous process may have been killed before making this list durable, and the journal segments and tables that it supersedes are about to be deleted.
+        // The previous process may have been killed before making this list durable, and the journal segments
+        // and tables that it supersedes are about to be deleted.
         sync_directory(path)
             .map_err(|error| EngineError::Journal(format!("cannot sync {}: {error}", path.display())))?;
         hide_stray_files(&path.join(table::FOLDER))?;
@@ -78,7 +79,8 @@ impl Caches {
     }
 }
 
-/// Renames files that other programs have left among the tables. `lsm-tree` would fail to open them, or panic.
+/// Renames files that other programs have left among the tables. `lsm-tree` would fail to open them, or
+/// panic.
 fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
     for entry in fs::read_dir(folder).into_iter().flatten() {
         let entry = entry?;
@@ -100,7 +102,10 @@ fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// Returns fjall's settings, since the tables may come from fjall, with two exceptions. Indexes and filters are always partitioned into small blocks, because the cache rejects large ones and every lookup would reread them. And every merge compresses, because rewriting compressed tables uncompressed could take hundreds of times their space.
+/// Returns fjall's settings, since the tables may come from fjall, with two exceptions. Indexes and filters
+/// are always partitioned into small blocks, because the cache rejects large ones and every lookup would
+/// reread them. And every merge compresses, because rewriting compressed tables uncompressed could take
+/// hundreds of times their space.
 fn config(path: &Path) -> Config {
     let rate = BloomConstructionPolicy::FalsePositiveRate(0.0001);
     let per_key = BloomConstructionPolicy::BitsPerKey(10.0);
@@ -116,7 +121,9 @@ fn config(path: &Path) -> Config {
 pub enum TableSpan {
     /// A table ends when it is full.
     Any,
-    /// A table also ends when the first six bits of the key change. This lets a few deletes that are spread over all keys be merged with the older tables one part at a time. Otherwise they could only be merged with all older tables at once, which a full disk has no room for.
+    /// A table also ends when the first six bits of the key change. This lets a few deletes that are spread
+    /// over all keys be merged with the older tables one part at a time. Otherwise they could only be merged
+    /// with all older tables at once, which a full disk has no room for.
     Narrow,
 }
 
@@ -133,7 +140,8 @@ impl TableSpan {
 pub struct Tree {
     pub(super) inner: lsm_tree::Tree,
     slack: Slack,
-    /// The numbers of files that failed flushes and merges may have left behind. A flush holds this lock while it creates tables that are not listed yet.
+    /// The numbers of files that failed flushes and merges may have left behind. A flush holds this lock
+    /// while it creates tables that are not listed yet.
     pub(super) leftovers: Mutex<Vec<Range<u64>>>,
 }
 
@@ -213,12 +221,14 @@ impl Tree {
         if tables.is_empty() { Ok(()) } else { self.register(&tables) }
     }
 
-    /// Deletes the table files left behind by failed flushes and merges, since the disk may be full. Must not run during a merge, whose new tables are not listed yet either.
+    /// Deletes the table files left behind by failed flushes and merges, since the disk may be full. Must not
+    /// run during a merge, whose new tables are not listed yet either.
     pub fn remove_leftovers(&self) {
         let mut leftovers = lock(&self.leftovers);
         let version = self.inner.current_version();
         for numbers in leftovers.drain(..) {
-            // The table list may have been written even though the write reported a failure, in which case its tables are still needed.
+            // The table list may have been written even though the write reported a failure, in which case
+            // its tables are still needed.
             if !list::current(self.path()).is_ok_and(|(_, number)| number == version.id()) {
                 continue;
             }

@@ -1,6 +1,7 @@
 //! A map that sorts its keys lazily.
 //!
-//! Writes and gets use a hash table. A tree lookup would take several CPU cache misses per key, because other work runs between batches. Scans and flushes sort many keys at once, which is much cheaper.
+//! Writes and gets use a hash table. A tree lookup would take several CPU cache misses per key, because other
+//! work runs between batches. Scans and flushes sort many keys at once, which is much cheaper.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -24,7 +25,8 @@ pub struct Map<V> {
     order: Mutex<Order>,
 }
 
-/// The sort state of a prefix of the entries, each of which has its index in one of the two fields. No scan has seen the later entries yet.
+/// The sort state of a prefix of the entries, each of which has its index in one of the two fields. No scan
+/// has seen the later entries yet.
 #[derive(Default)]
 struct Order {
     sorted: BTreeMap<SortKey<Slice>, usize>,
@@ -76,7 +78,8 @@ impl<V> Map<V> {
         self.entries.values()
     }
 
-    /// Spends at most `steps` sorting those of the first `keys` keys that may be in `range`. Returns `true` once they are sorted.
+    /// Spends at most `steps` sorting those of the first `keys` keys that may be in `range`. Returns `true`
+    /// once they are sorted.
     pub fn sort(&self, keys: usize, (_, end): &KeyRange, steps: usize) -> bool {
         let last = match end {
             Bound::Included(end) | Bound::Excluded(end) => token_of(end),
@@ -105,7 +108,8 @@ impl<V> Map<V> {
         lock(&self.order).sorted.len()
     }
 
-    /// Returns the first `count` results of `pick` for the [sorted](Self::sort) keys in `range`, which must not be empty.
+    /// Returns the first `count` results of `pick` for the [sorted](Self::sort) keys in `range`, which must
+    /// not be empty.
     pub fn range<T>(&self, range: &KeyRange, count: usize, pick: impl Fn(&Slice, &V) -> Option<T>) -> Vec<T> {
         let bound = |bound: &Bound<Vec<u8>>| bound.as_ref().map(|key| sort_key(Slice::from(key)));
         let order = lock(&self.order);

@@ -1,4 +1,5 @@
-//! The keys that are set while a sweep runs. They are not in its snapshot, so it could otherwise record their positions as vacant.
+//! The keys that are set while a sweep runs. They are not in its snapshot, so it could otherwise record their
+//! positions as vacant.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;

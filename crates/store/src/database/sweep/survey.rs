@@ -1,6 +1,8 @@
-//! The survey: a background search for vacancies in the index, so that even the first listing does not have to read many removed entries.
+//! The survey: a background search for vacancies in the index, so that even the first listing does not have
+//! to read many removed entries.
 //!
-//! After a start, the survey reads the entire index. From then on, it only looks near a sample of the removed keys, so its work is proportional to the number of removals rather than to the size of the index.
+//! After a start, the survey reads the entire index. From then on, it only looks near a sample of the removed
+//! keys, so its work is proportional to the number of removals rather than to the size of the index.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -14,11 +16,13 @@ use super::{Change, DatabaseState, EngineError, Filter, Keyspace, Layer};
 use crate::sync::lock;
 use crate::yielding::yielding;
 
-/// One in this many removals is sampled. The number is prime, so that the samples do not all land in the same secondary index.
+/// One in this many removals is sampled. The number is prime, so that the samples do not all land in the same
+/// secondary index.
 const PERIOD: u64 = 127;
 /// The number of entries after which the survey takes a new snapshot, and may stop.
 const STEPS_MAX: u64 = 1_024;
-/// The survey is skipped if more entries than this were set since the last check. It would have to sort them, which makes writes more expensive.
+/// The survey is skipped if more entries than this were set since the last check. It would have to sort them,
+/// which makes writes more expensive.
 const BUSY_ADDITIONS: u64 = 1_000;
 
 #[derive(Default)]
@@ -78,7 +82,8 @@ impl DatabaseState {
         let mut reached = Vec::new();
         for key in starts {
             if key > reached {
-                // Keys may be removed in any order, so the survey continues past the sample's run, where earlier removals may have formed runs by now.
+                // Keys may be removed in any order, so the survey continues past the sample's run, where
+                // earlier removals may have formed runs by now.
                 let Some(last) = self.survey_from(key, PERIOD)? else { break };
                 reached = last;
             }
@@ -86,7 +91,9 @@ impl DatabaseState {
         Ok(())
     }
 
-    /// Returns the keys at which to start surveying for a sample. Its run may begin earlier and scans only go forward, so these include the previous vacancy and the start of the sample's index and term, which is where listings begin.
+    /// Returns the keys at which to start surveying for a sample. Its run may begin earlier and scans only go
+    /// forward, so these include the previous vacancy and the start of the sample's index and term, which is
+    /// where listings begin.
     fn starts_near(&self, sample: Vec<u8>) -> Vec<Vec<u8>> {
         let mut starts = Vec::new();
         if let Ok(parts) = decode_index_key(&sample) {
@@ -101,7 +108,8 @@ impl DatabaseState {
         starts
     }
 
-    /// Sweeps the index from `from` until it has passed `entries` live entries. Returns the last of them, or `None` if the index has ended or the database is closing.
+    /// Sweeps the index from `from` until it has passed `entries` live entries. Returns the last of them, or
+    /// `None` if the index has ended or the database is closing.
     fn survey_from(&self, mut from: Vec<u8>, mut entries: u64) -> Result<Option<Vec<u8>>, EngineError> {
         while !self.is_closing() {
             let mut sweep =

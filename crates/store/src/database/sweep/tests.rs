@@ -119,7 +119,8 @@ fn range((one, other): Ends) -> Range<u32> {
     u32::from(one.min(other))..u32::from(one.max(other))
 }
 
-/// Returns a filter that treats a value's single byte as its expiry. In the strict layer, values expire in half the time.
+/// Returns a filter that treats a value's single byte as its expiry. In the strict layer, values expire in
+/// half the time.
 fn filter(is_strict: bool, now: u8) -> Filter {
     let now = WallTime(now.into());
     if is_strict {
@@ -129,7 +130,8 @@ fn filter(is_strict: bool, now: u8) -> Filter {
     }
 }
 
-/// A step removes or sets a range of keys, then sweeps a range at a given time, and sets one key while the sweep runs.
+/// A step removes or sets a range of keys, then sweeps a range at a given time, and sets one key while the
+/// sweep runs.
 type Step = (Ends, Option<u8>, Ends, (bool, u8), u8);
 
 cartwheel_laws::laws! {

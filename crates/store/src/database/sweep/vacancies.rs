@@ -37,7 +37,8 @@ impl Vacancies {
         self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()
     }
 
-    /// Adds `vacancy`, joining it with those it overlaps. Any that are not valid at `now`, because the clock has gone backwards, are replaced.
+    /// Adds `vacancy`, joining it with those it overlaps. Any that are not valid at `now`, because the clock
+    /// has gone backwards, are replaced.
     pub fn add(&mut self, mut start: Vec<u8>, mut vacancy: Vacancy, now: WallTime) {
         while let Some((other_start, other)) = self.take_overlap(&start, &vacancy.end) {
             if other.since <= now {
@@ -92,7 +93,8 @@ impl Vacancies {
     }
 
     fn forget_lighter_half(&mut self) {
-        let mut ranks: Vec<(u64, usize)> = self.by_start.values().map(|vacancy| vacancy.weight).zip(0..).collect();
+        let mut ranks: Vec<(u64, usize)> =
+            self.by_start.values().map(|vacancy| vacancy.weight).zip(0..).collect();
         let (_, &mut median, _) = ranks.select_nth_unstable((self.by_start.len() - 1) / 2);
         let mut index = 0;
         self.by_start.retain(|start, vacancy| {
@@ -142,7 +144,10 @@ mod tests {
             assert!(vacancies.around(&key).is_none());
             assert!(vacancies.bytes <= BYTES_MAX);
         }
-        assert_eq!(vacancies.bytes, vacancies.by_start.iter().map(|(start, vacancy)| vacancy.bytes(start)).sum());
+        assert_eq!(
+            vacancies.bytes,
+            vacancies.by_start.iter().map(|(start, vacancy)| vacancy.bytes(start)).sum()
+        );
         assert!(vacancies.around(&[1, 5]).is_some());
     }
 }

@@ -83,7 +83,8 @@ fn assert_is_cheap(engine: &Engine, scan: &Scan, expected: &[Bytes]) {
     assert!(steps <= STEPS_MAX, "{steps} steps for {scan:?}");
 }
 
-/// Fills the bucket `queue`, and replaces its first [`FEW`] records with the results of `end`. Only the first page may read their entries.
+/// Fills the bucket `queue`, and replaces its first [`FEW`] records with the results of `end`. Only the first
+/// page may read their entries.
 fn check_pages_behind(one_value: &OneValueBuckets, end: impl Fn(u64) -> Option<Record>) {
     let dir = directory();
     let opened = open(dir.path());
@@ -196,7 +197,8 @@ fn the_first_pages_after_a_start_are_cheap() {
     assert_is_cheap(engine, &scan(buckets()), &["other".into(), "queue".into()]);
 }
 
-/// Deletes `count` keys that follow `kept` others, in the given order. The survey runs after each `burst` of deletes.
+/// Deletes `count` keys that follow `kept` others, in the given order. The survey runs after each `burst` of
+/// deletes.
 fn check_first_pages_after_deletes(kept: u64, count: u64, burst: u64, order: impl Fn(u64) -> u64) {
     let dir = directory();
     let opened = open(dir.path());

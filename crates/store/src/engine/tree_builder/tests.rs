@@ -10,7 +10,8 @@ use crate::testing::{memory_directory, new_store, open};
 
 const PARTITIONS: u32 = 4;
 
-/// A key's number, the record to store under it (`None` to remove it), and the number of builder steps to run first.
+/// A key's number, the record to store under it (`None` to remove it), and the number of builder steps to run
+/// first.
 type Commit = (u8, Option<u8>, u8);
 
 fn commit_all(engine: &Engine, commits: &[Commit], mut before_each: impl FnMut(usize)) {
@@ -23,7 +24,9 @@ fn commit_all(engine: &Engine, commits: &[Commit], mut before_each: impl FnMut(u
 /// Returns the hashes of the upper two levels of all trees.
 fn hashes(engine: &Engine) -> Vec<Vec<TreeHash>> {
     let nodes: Vec<TreeNode> = [TreeNode::ROOT].into_iter().chain(TreeNode::ROOT.children()).collect();
-    (0..PARTITIONS).map(|partition| engine.tree_hashes(Partition(partition), &nodes).expect("built")).collect()
+    (0..PARTITIONS)
+        .map(|partition| engine.tree_hashes(Partition(partition), &nodes).expect("built"))
+        .collect()
 }
 
 cartwheel_laws::laws! {

@@ -1,4 +1,5 @@
-//! A recording of a program's changes to a directory, interleaved with its output, built from strace's list of system calls.
+//! A recording of a program's changes to a directory, interleaved with its output, built from strace's list
+//! of system calls.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +11,8 @@ use tempfile::NamedTempFile;
 use super::disk::{Change, Disk, Node, surviving_changes};
 use crate::writer::{Promises, program};
 
-/// All system calls that can change a directory. The test fails if one occurs that the code below does not handle.
+/// All system calls that can change a directory. The test fails if one occurs that the code below does not
+/// handle.
 const CALLS: &str = "trace=openat,open,creat,lseek,write,writev,pwrite64,pwritev,pwritev2,fsync,fdatasync,sync_file_range,rename,renameat,\
                      renameat2,unlink,unlinkat,rmdir,mkdir,mkdirat,ftruncate,truncate,fallocate,link,linkat,symlink,symlinkat,\
                      copy_file_range,sendfile,splice,dup,dup2,dup3,exit_group";
@@ -51,7 +53,8 @@ pub struct Image {
 }
 
 impl Recording {
-    /// Records the writer program running in `dir` until `last` tickets are synced. `promises` holds what was reported about the directory earlier. `faults` makes system calls fail, in strace syntax.
+    /// Records the writer program running in `dir` until `last` tickets are synced. `promises` holds what was
+    /// reported about the directory earlier. `faults` makes system calls fail, in strace syntax.
     pub fn of(dir: &Path, promises: Promises, last: u64, faults: Option<&str>) -> Self {
         let before = Disk::read(dir);
         let mut recording = Self { now: before.clone(), before, events: Vec::new(), promises };
@@ -59,7 +62,9 @@ impl Recording {
         recording
     }
 
-    /// Runs the program again in the same directory. The previous run ended as if by `kill -9`: this run sees all its changes, but a power cut can still undo the unsynced ones. Returns `false` if some changes went unrecorded because the exit interrupted a system call.
+    /// Runs the program again in the same directory. The previous run ended as if by `kill -9`: this run sees
+    /// all its changes, but a power cut can still undo the unsynced ones. Returns `false` if some changes
+    /// went unrecorded because the exit interrupted a system call.
     pub fn run_again(&mut self, dir: &Path, last: u64, faults: Option<&str>) -> bool {
         let is_complete = self.now.files() == Disk::read(dir).files();
         if is_complete {
@@ -73,7 +78,8 @@ impl Recording {
         let tracer = ["strace", "-f", "-y", "-xx", "-s", "100000000", "-e", CALLS, "-o"].map(AsRef::as_ref);
         let faults = faults.map(|faults| ["-e".as_ref(), faults.as_ref()]);
         let tracer =
-            [&tracer[..], &[log.path().as_os_str()], faults.as_ref().map_or(&[][..], |args| &args[..])].concat();
+            [&tracer[..], &[log.path().as_os_str()], faults.as_ref().map_or(&[][..], |args| &args[..])]
+                .concat();
         let ended = program(dir, &tracer, last).stdout(Stdio::null()).stderr(Stdio::null()).status();
         assert!(ended.expect("strace").success(), "the program does not exit early");
         let text = fs::read_to_string(log.path()).expect("text");
@@ -115,8 +121,9 @@ impl Recording {
                     !is_covered
                 }),
                 Event::SyncFailed(node, before) => {
-                    let covered =
-                        unsynced.iter().filter(|(index, change)| index < before && change.is_synced_by(*node));
+                    let covered = unsynced
+                        .iter()
+                        .filter(|(index, change)| index < before && change.is_synced_by(*node));
                     covered.for_each(|(index, _)| fates[*index] = Fate::Abandoned);
                 }
                 Event::Changed(change) => unsynced.push((index, change)),
@@ -223,7 +230,8 @@ impl Reader {
         }
     }
 
-    /// Records a failed sync of a file. A failed directory sync can simply be retried, because its changes are in the file system's journal.
+    /// Records a failed sync of a file. A failed directory sync can simply be retried, because its changes
+    /// are in the file system's journal.
     fn sync_failed(&mut self, arguments: &str, before: usize) {
         let Some((file, _)) = arguments.split_once(')') else { return };
         let path = parse_open_file(file).and_then(|(_, path)| self.relative_path(&path));

@@ -111,7 +111,8 @@ pub fn decode_unchecked(written: WrittenProps) -> Result<(Bucket, Register<Props
     Ok((Bucket { bucket_type, name: bucket.into() }, Register { count, by: NodeId(by), value: props }))
 }
 
-/// Decodes a bucket's properties in a cluster with N = `n`. Rejects properties that no request could satisfy, because no node would have accepted them.
+/// Decodes a bucket's properties in a cluster with N = `n`. Rejects properties that no request could satisfy,
+/// because no node would have accepted them.
 pub fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<Props>)> {
     let (bucket, register) = decode_unchecked(written)?;
     let props = &register.value;
@@ -121,7 +122,8 @@ pub fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<
     Ok((bucket, register))
 }
 
-/// Returns the bucket under which a bucket type's properties are encoded: one in the default type that is named after the type.
+/// Returns the bucket under which a bucket type's properties are encoded: one in the default type that is
+/// named after the type.
 pub fn type_as_bucket(name: &[u8]) -> Bucket {
     Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: name.to_vec() }
 }

@@ -42,7 +42,8 @@ impl TryFrom<proto::Mutation> for Mutation {
     }
 }
 
-/// One more than the core allows, so that an operation that is slightly too deep can be decoded, and the core rejects it with a specific error.
+/// One more than the core allows, so that an operation that is slightly too deep can be decoded, and the core
+/// rejects it with a specific error.
 const OP_DEPTH_MAX: usize = DEPTH_MAX + 1;
 
 fn check_depth(op: &proto::MapOp, depth: usize) -> Result<()> {

@@ -80,7 +80,8 @@ impl TryFrom<proto::AdminRequest> for AdminRequest {
     }
 }
 
-/// Wraps a value from an operator's request in a register. The count and node are zero, because no node has written the value yet.
+/// Wraps a value from an operator's request in a register. The count and node are zero, because no node has
+/// written the value yet.
 fn to_register<T>(value: T) -> Register<T> {
     Register { count: 0, by: NodeId(0), value }
 }

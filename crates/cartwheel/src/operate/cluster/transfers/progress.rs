@@ -71,7 +71,8 @@ impl Progress {
     }
 }
 
-/// Returns the space that the current ring change needs on each node. Empty if the queried node runs an earlier release.
+/// Returns the space that the current ring change needs on each node. Empty if the queried node runs an
+/// earlier release.
 pub fn space(survey: &Survey) -> Vec<SpaceReport> {
     let report = |node: &NodeSurvey| {
         let member = survey.cluster.members.iter().find(|member| member.name == node.name)?;

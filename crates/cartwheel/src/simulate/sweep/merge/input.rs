@@ -25,7 +25,8 @@ pub struct Input {
 impl Input {
     pub fn read(path: &Path) -> Result<Self, String> {
         let mut file = Rows::open(path, |name| [RUN, "seed"].contains(&name))?;
-        let columns = Vec::from_iter((0..file.names().len()).filter(|index| !is_index(&file.names()[*index])));
+        let columns =
+            Vec::from_iter((0..file.names().len()).filter(|index| !is_index(&file.names()[*index])));
         file.select(&columns)?;
         let notation = file.notation(&columns);
         let mut rows = Vec::new();
@@ -69,7 +70,8 @@ impl Input {
         self.rows.iter().filter_map(|(_, row)| row.get(index?)).all(|cell| self.convert(cell, kind).is_ok())
     }
 
-    /// Returns whether any number in the column is written like `2.0`, which a sweep does only in float columns.
+    /// Returns whether any number in the column is written like `2.0`, which a sweep does only in float
+    /// columns.
     pub fn has_decimals(&self, name: &str) -> bool {
         let index = self.position(name);
         let mut texts = self.rows.iter().filter_map(|(_, row)| row.get(index?)?.as_str());
@@ -128,7 +130,8 @@ fn value(cell: &Cell) -> Value<'_> {
     }
 }
 
-/// Rejects a mangled digest. A spreadsheet treats a digest with no letters, or only an `e`, as a number and keeps 15 digits of it.
+/// Rejects a mangled digest. A spreadsheet treats a digest with no letters, or only an `e`, as a number and
+/// keeps 15 digits of it.
 fn intact_digest(cell: Cell) -> Result<Cell, String> {
     let is_intact = |digest: &str| {
         let is_rounded =

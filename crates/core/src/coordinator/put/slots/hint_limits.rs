@@ -15,7 +15,8 @@ impl Slots {
         }
     }
 
-    /// Returns a fallback that rejected the write with a hint, and must store it without one because `total` votes are otherwise impossible. It gets its slot back.
+    /// Returns a fallback that rejected the write with a hint, and must store it without one because `total`
+    /// votes are otherwise impossible. It gets its slot back.
     pub fn next_without_hint(&mut self, total: u8) -> Option<NodeId> {
         let may_vote = |slot: &&Slot| {
             let is_asked = self.nodes_asked.contains(&(slot.node, slot.home));

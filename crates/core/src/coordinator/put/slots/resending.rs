@@ -15,7 +15,8 @@ impl Slots {
         }
     }
 
-    /// Returns whether so many fallbacks have failed that the order of the preference list is no longer useful.
+    /// Returns whether so many fallbacks have failed that the order of the preference list is no longer
+    /// useful.
     pub fn has_tried_many(&self) -> bool {
         self.nodes_asked.len() >= 2 * self.slots.len() + 2
     }
@@ -31,7 +32,9 @@ impl Slots {
         self.slots.iter().any(|slot| slot.is_settled && slot.voter != Some(slot.home))
     }
 
-    /// Returns the available nodes that could still add a vote, in the format of [`Self::writes_to_send`]. These are the homes that have not voted and, for a slot without any vote, the fallbacks that were asked for it, plus a new one.
+    /// Returns the available nodes that could still add a vote, in the format of [`Self::writes_to_send`].
+    /// These are the homes that have not voted and, for a slot without any vote, the fallbacks that were
+    /// asked for it, plus a new one.
     pub fn writes_to_repeat(
         &mut self,
         me: NodeId,
@@ -52,7 +55,8 @@ impl Slots {
             if voter.is_none() {
                 let another = self.take_fallback(&suspected);
                 self.nodes_asked.extend(another.map(|fallback| (fallback, home)));
-                let fallbacks = self.nodes_asked.iter().filter(|(node, slot_home)| *slot_home == home && *node != home);
+                let fallbacks =
+                    self.nodes_asked.iter().filter(|(node, slot_home)| *slot_home == home && *node != home);
                 let available = fallbacks.filter(|(node, _)| *node != me && !suspected(*node));
                 let hint_home = |node| (!self.full_fallbacks.contains(node)).then_some(home);
                 writes.extend(available.map(|(node, _)| (*node, hint_home(node))));
@@ -61,7 +65,8 @@ impl Slots {
         writes
     }
 
-    /// Returns whether a home has no vote and no fallback left, while a fallback was spent on a home that later voted itself.
+    /// Returns whether a home has no vote and no fallback left, while a fallback was spent on a home that
+    /// later voted itself.
     pub fn has_misplaced_fallback(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
         let is_spare = |&(node, home): &(NodeId, NodeId)| {
             let is_available = !suspected(node) && !self.has_refused(node);
@@ -72,7 +77,8 @@ impl Slots {
             && self.nodes_asked.iter().any(is_spare)
     }
 
-    /// Returns the nodes that have not replied, if those that have would give `total` votes when each had its own slot.
+    /// Returns the nodes that have not replied, if those that have would give `total` votes when each had its
+    /// own slot.
     pub fn nodes_to_do_without(&self, total: u8) -> Option<Vec<NodeId>> {
         let votes = |node: &NodeId| self.slots.iter().any(|slot| slot.voter == Some(*node));
         let has_answered = |node: &NodeId| {

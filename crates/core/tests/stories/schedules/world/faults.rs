@@ -6,7 +6,8 @@ use crate::schedules::deviation::Deviation;
 use crate::schedules::machine::DAY_US;
 
 impl World<'_> {
-    /// Returns the deviation scheduled for this step. Once the schedule is exhausted, collects the deviations that could extend it.
+    /// Returns the deviation scheduled for this step. Once the schedule is exhausted, collects the deviations
+    /// that could extend it.
     pub(super) fn deviation_before(&mut self, node: u64, step: &Step) -> Option<Deviation> {
         self.step_number += 1;
         if let [(number, deviation), rest @ ..] = self.schedule {

@@ -1,4 +1,5 @@
-// Draws the charts of the original run below the diagram. They share its axis, unless that is narrow or leaves out time.
+// Draws the charts of the original run below the diagram. They share its axis, unless that is narrow or
+// leaves out time.
 
 import { axisOf, LEFT } from "./axis.js";
 import { byId, element } from "./dom.js";

@@ -1,4 +1,5 @@
-//! The events in the format that `run.js` reads. A run can have 200,000 events, so they are stored in columns that compress well: strings are indexes into tables, and times are deltas in microseconds.
+//! The events in the format that `run.js` reads. A run can have 200,000 events, so they are stored in columns
+//! that compress well: strings are indexes into tables, and times are deltas in microseconds.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;

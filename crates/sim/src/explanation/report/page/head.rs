@@ -21,9 +21,11 @@ pub struct PageHead {
     pub verdict: String,
     /// The verdict in one sentence, without the full stop.
     pub summary: String,
-    /// For each guarantee: its wording in the README, its verdict, and the colour of the verdict (`green`, `red` or empty).
+    /// For each guarantee: its wording in the README, its verdict, and the colour of the verdict (`green`,
+    /// `red` or empty).
     pub guarantees: Vec<(String, String, String)>,
-    /// Caveats to the verdict, grouped under titles: exemptions, oracles that had nothing to check, and faults that were never injected.
+    /// Caveats to the verdict, grouped under titles: exemptions, oracles that had nothing to check, and
+    /// faults that were never injected.
     pub notes: Vec<(String, Vec<String>)>,
     /// Problems and other findings, grouped under titles.
     pub findings: Vec<(String, Vec<String>)>,

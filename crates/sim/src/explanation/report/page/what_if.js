@@ -1,4 +1,5 @@
-// What-if runs: asks the `cartwheel explore` server to run the scenario with changes, and shows the result next to the original.
+// What-if runs: asks the `cartwheel explore` server to run the scenario with changes, and shows the result
+// next to the original.
 
 import { button, byId, element, field, list, table } from "./dom.js";
 import { choose, nextDifference, showAround, stepsOfCause } from "./moves.js";

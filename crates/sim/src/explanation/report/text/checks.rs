@@ -22,7 +22,8 @@ pub(super) fn share(ruling: &Ruling) -> String {
     format!("{} of {}", ruling.violations(), plural(ruling.cases(), "case", "cases"))
 }
 
-/// Returns a row with the violation counts of the failed checks that the verdict row does not mention, if there are any.
+/// Returns a row with the violation counts of the failed checks that the verdict row does not mention, if
+/// there are any.
 pub fn broken(report: &Report) -> Vec<String> {
     let leading = verdict::leading_check(report);
     let others =
@@ -43,7 +44,8 @@ pub fn exemptions(judgement: &Judgement) -> Option<String> {
     (!judgement.exemptions.is_empty()).then(|| row("exemptions", join(uses, ", ")))
 }
 
-/// Returns a row for each checker and each exemption. `lost_writes` is the number of writes lost in the same runs.
+/// Returns a row for each checker and each exemption. `lost_writes` is the number of writes lost in the same
+/// runs.
 pub fn judges(judgement: &Judgement, lost_writes: u64) -> Vec<String> {
     let mut judgement = judgement.clone();
     let mut rows = Vec::new();

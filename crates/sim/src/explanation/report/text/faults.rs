@@ -56,19 +56,22 @@ pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
     row("faults", format!("{}, and {} other kinds", named.join(", "), others.len()))
 }
 
-/// Rewords a sentence from [`Report::missed_faults`] so that it does not contradict the fault counts next to it.
+/// Rewords a sentence from [`Report::missed_faults`] so that it does not contradict the fault counts next to
+/// it.
 pub fn missed_fault(sentence: &str) -> String {
     unused_kind(sentence)
         .map_or_else(|| sentence.to_owned(), |(kind, reason)| describe_unused(&[kind], reason))
 }
 
-/// The counts include listed faults and the parts of compound faults, so a run can have a partition even though the nemesis added none.
+/// The counts include listed faults and the parts of compound faults, so a run can have a partition even
+/// though the nemesis added none.
 fn describe_unused(kinds: &[&str], reason: &str) -> String {
     let kinds = join(kinds.iter().map(|kind| format!("`{kind}`")), ", ");
     format!("the nemesis added no {kinds} of its own: {reason}")
 }
 
-/// Returns the fault kind and the reason if `sentence` is about the nemesis. They must be parsed out, because the released `Report` has only the sentence.
+/// Returns the fault kind and the reason if `sentence` is about the nemesis. They must be parsed out, because
+/// the released `Report` has only the sentence.
 fn unused_kind(sentence: &str) -> Option<(&str, &str)> {
     sentence.strip_prefix("the nemesis's ")?.split_once(" never struck: ")
 }

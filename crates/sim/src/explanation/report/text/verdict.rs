@@ -76,7 +76,8 @@ impl Report {
         if parts.is_empty() { "no check found a violation".into() } else { parts.join(", ") }
     }
 
-    /// Describes what happened to acknowledged writes. Returns `None` if another part of the summary reports missing writes, or if no check looked for them.
+    /// Describes what happened to acknowledged writes. Returns `None` if another part of the summary reports
+    /// missing writes, or if no check looked for them.
     fn describe_writes(&self) -> Option<String> {
         if self.lost_writes > 0 {
             return Some(self.describe_losses());
@@ -110,7 +111,8 @@ impl Report {
         format!("{} of {} acknowledged writes {verb} lost", self.lost_writes, self.acked_writes)
     }
 
-    /// Describes whether the replicas agree. Returns `None` if no key is known to differ but the cluster is not known to have converged either.
+    /// Describes whether the replicas agree. Returns `None` if no key is known to differ but the cluster is
+    /// not known to have converged either.
     fn describe_replicas(&self) -> Option<String> {
         if self.diverged_keys == 0 {
             let has_converged = matches!(self.oracles.get(CONVERGE), Some(Ruling::Held { .. }));

@@ -1,4 +1,5 @@
-//! Flattens data types and their updates into paths, so that one rule covers elements, fields, flags and registers.
+//! Flattens data types and their updates into paths, so that one rule covers elements, fields, flags and
+//! registers.
 
 use std::collections::{BTreeMap, BTreeSet};
 

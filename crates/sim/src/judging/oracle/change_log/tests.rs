@@ -32,8 +32,8 @@ impl Forger {
     fn change(&mut self, asked: &Op, done: &Op) {
         let mut version = self.tombstone();
         let mutation = |op: &Op| Mutation { op: op.clone(), context: None };
-        let mut value =
-            MergedValue::of_any(&self.state).map_or_else(|| DataType::new(done.kind()), |merged| (*merged).clone());
+        let mut value = MergedValue::of_any(&self.state)
+            .map_or_else(|| DataType::new(done.kind()), |merged| (*merged).clone());
         value.apply(&mutation(done), version.dot, version.request).unwrap();
         version.value = Value::DataType(value.into());
         self.log.on_change((0, self.now), &self.state, &mutation(asked), &version);

@@ -1,4 +1,5 @@
-//! Chooses the data type updates that a long run can forget, because the remaining ones constrain the final value just as much.
+//! Chooses the data type updates that a long run can forget, because the remaining ones constrain the final
+//! value just as much.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use crate::simulator::workload::changes::{Change, Effect, Path, effect, register
 use crate::simulator::workload::{Obsolete, Truth};
 
 impl DataTypeOracle {
-    /// Returns the acknowledged updates that all `states` of their key contain, except assignments that one of them still holds.
+    /// Returns the acknowledged updates that all `states` of their key contain, except assignments that one
+    /// of them still holds.
     pub fn settled(&self, truth: &Truth, states: &BTreeMap<&Key, Vec<&Siblings>>) -> BTreeSet<RequestId> {
         let mut values: BTreeMap<&Key, Vec<_>> = BTreeMap::new();
         let mut is_settled = |change: &Change, key| {
@@ -37,7 +39,9 @@ impl DataTypeOracle {
             .collect()
     }
 
-    /// Returns the updates to forget. One increment of each counter absorbs the sum of the others. Each element keeps its last two adds, one add that no acknowledged remove has seen, and a remove for each remaining add.
+    /// Returns the updates to forget. One increment of each counter absorbs the sum of the others. Each
+    /// element keeps its last two adds, one add that no acknowledged remove has seen, and a remove for each
+    /// remaining add.
     pub fn obsolete(&self, truth: &Truth, settled: &BTreeSet<RequestId>) -> Obsolete {
         let mut obsolete = Obsolete::default();
         let mut sums: BTreeMap<(usize, Path), (RequestId, i64)> = BTreeMap::new();

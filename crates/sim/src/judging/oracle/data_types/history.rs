@@ -22,7 +22,8 @@ pub struct Execution {
     earliest: Time,
     latest: Time,
     expiry: Expiry,
-    /// Whether the specification allowed this retry to count again, because of updates that the run has since forgotten.
+    /// Whether the specification allowed this retry to count again, because of updates that the run has since
+    /// forgotten.
     pub may_count_again: bool,
 }
 
@@ -32,7 +33,8 @@ impl Execution {
         // If clocks are compared, an update's context carries its coordinator's time minus one microsecond.
         let coordinated_at = Some(write.context.0.latest().0).filter(|time| *time > 0).map(|time| time + 1);
         let times = [write.written_at.0, coordinated_at.unwrap_or(write.written_at.0)];
-        // An assignment is ordered after its coordinator's earlier ones, and another node's clock may have expired a value.
+        // An assignment is ordered after its coordinator's earlier ones, and another node's clock may have
+        // expired a value.
         let known_times = [version.dot.counter, latest_expiry(before)];
         Self {
             number,
@@ -52,7 +54,8 @@ impl Execution {
         dots.insert(self.dot);
     }
 
-    /// Returns whether this update's tombstone may have been reaped, leaving no trace of it or its base in `known`.
+    /// Returns whether this update's tombstone may have been reaped, leaving no trace of it or its base in
+    /// `known`.
     pub fn may_be_reaped(&self, known: &VersionVector) -> bool {
         self.expiry != Expiry::NEVER && !self.base.entries().iter().any(|dot| known.contains(*dot))
     }
@@ -63,7 +66,8 @@ fn latest_expiry(state: &Siblings) -> Time {
     expired.map(|version| version.expiry.0.0).max().unwrap_or(0)
 }
 
-/// Returns the latest time that the nodes may have reached when they ended up in `state`. Another oracle checks their clocks.
+/// Returns the latest time that the nodes may have reached when they ended up in `state`. Another oracle
+/// checks their clocks.
 pub fn end_time(state: &Siblings) -> Time {
     let values = state.versions().iter().filter(|version| matches!(version.value, Value::DataType(_)));
     let first_expiry = values.map(|version| version.expiry).min().unwrap_or(Expiry::NEVER);

@@ -1,4 +1,5 @@
-//! Determines which data type updates may have expired. An update lives as long as any version that was built on it before it expired.
+//! Determines which data type updates may have expired. An update lives as long as any version that was built
+//! on it before it expired.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -55,7 +55,8 @@ impl ClockErrors {
     }
 }
 
-/// Returns the leads that a node may assume for its peer, for reads and for writes, given its clock `own` and its own lead `own_us`.
+/// Returns the leads that a node may assume for its peer, for reads and for writes, given its clock `own` and
+/// its own lead `own_us`.
 fn leads_of(measurement: &Measurement, own: &Clock, own_us: i64, now_ns: u64) -> [Leads; 2] {
     let Measurement { asked_ns, arrived_ns, own: own_before, peer_lead_us, peer_drift_ppb } = *measurement;
     let micros = |ns: u64| (ns / 1_000) as i64;

@@ -1,4 +1,5 @@
-//! Ends the `copy_lost` exemption. A home that rebuilt a record or recovered a partition has asked all other homes, so it must hold every write that more homes acknowledged than have lost their copy.
+//! Ends the `copy_lost` exemption. A home that rebuilt a record or recovered a partition has asked all other
+//! homes, so it must hold every write that more homes acknowledged than have lost their copy.
 
 use std::sync::Arc;
 
@@ -89,7 +90,8 @@ impl Oracle {
 }
 
 impl AckedWrites {
-    /// Returns the writes that are exempt because of lost copies, although a home that lost nothing acknowledged them.
+    /// Returns the writes that are exempt because of lost copies, although a home that lost nothing
+    /// acknowledged them.
     fn surviving(&self) -> impl Iterator<Item = usize> {
         static NONE: std::sync::LazyLock<super::WriteSet> = std::sync::LazyLock::new(Default::default);
         let exempt = self.exempt.get(&Exemption::CopyLost).unwrap_or(&NONE);

@@ -7,7 +7,8 @@ use cartwheel_wire::{decode_amended_record, encode_record_amendment};
 
 use super::log::LoggedUpdate;
 
-/// Returns whether `after` can be encoded as a delta against `before`, and asserts that the delta decodes correctly.
+/// Returns whether `after` can be encoded as a delta against `before`, and asserts that the delta decodes
+/// correctly.
 pub fn has_delta_encoding(before: &Record, after: &Record) -> bool {
     let Some(delta) = encode_record_amendment(before, after) else { return false };
     let read = decode_amended_record(before, &delta.into());
@@ -15,7 +16,8 @@ pub fn has_delta_encoding(before: &Record, after: &Record) -> bool {
     true
 }
 
-/// Removes from `readable` the deltas that follow a lost update of their key, and returns whether there were any. A real journal loses them only if the damage also destroys its redundant copies.
+/// Removes from `readable` the deltas that follow a lost update of their key, and returns whether there were
+/// any. A real journal loses them only if the damage also destroys its redundant copies.
 pub fn drop_deltas_without_base(recent: &VecDeque<LoggedUpdate>, readable: &mut BTreeSet<u64>) -> bool {
     let mut keys_without_base = BTreeSet::new();
     let count = readable.len();

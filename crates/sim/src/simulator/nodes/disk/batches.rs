@@ -1,4 +1,5 @@
-//! A record of what was written to a journal, for checking what the journal returns and reports when it is opened.
+//! A record of what was written to a journal, for checking what the journal returns and reports when it is
+//! opened.
 
 use std::collections::VecDeque;
 

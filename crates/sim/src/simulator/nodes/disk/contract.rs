@@ -1,4 +1,5 @@
-//! Contract tests: the real store and the simulated disk must return the same completions for the same requests.
+//! Contract tests: the real store and the simulated disk must return the same completions for the same
+//! requests.
 
 use std::sync::{Arc, mpsc};
 

@@ -25,7 +25,8 @@ pub struct Removals {
     pub uncovered: BTreeSet<Key>,
 }
 
-/// Gaps in the data, which the store reports at each start until the node has persisted that it must fetch them.
+/// Gaps in the data, which the store reports at each start until the node has persisted that it must fetch
+/// them.
 #[derive(Clone, Debug, Default)]
 pub struct Gaps {
     pub partitions: BTreeSet<Partition>,
@@ -75,7 +76,8 @@ impl Disk {
         self.restart()
     }
 
-    /// Destroys the latest versions of the keys within `tokens`, exposing older tables that hold the contents of an `earlier` copy of this store.
+    /// Destroys the latest versions of the keys within `tokens`, exposing older tables that hold the contents
+    /// of an `earlier` copy of this store.
     pub fn damage_tables(&mut self, tokens: RangeInclusive<u64>, earlier: Option<&Self>) -> Loss {
         self.is_sound = false;
         let mut loss = self.restart();
@@ -106,7 +108,8 @@ impl Disk {
         self.has_lost_data = true;
     }
 
-    /// Gives the store a new ID after data loss, and removes the deleted values that were exposed. Returns their keys.
+    /// Gives the store a new ID after data loss, and removes the deleted values that were exposed. Returns
+    /// their keys.
     pub fn repair(&mut self, store: StoreId, flaw: Option<Flaw>) -> BTreeSet<Key> {
         self.store = store;
         self.has_lost_data = false;

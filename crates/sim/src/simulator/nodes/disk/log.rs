@@ -1,6 +1,9 @@
-//! The recent updates of a simulated disk, stored in the production journal on a directory that can lose power.
+//! The recent updates of a simulated disk, stored in the production journal on a directory that can lose
+//! power.
 //!
-//! A journal batch contains only the numbers of its updates. This module keeps the updates themselves, each with the record that it replaced, so that it can undo those that a restart does not find. Older updates count as flushed to tables.
+//! A journal batch contains only the numbers of its updates. This module keeps the updates themselves, each
+//! with the record that it replaced, so that it can undo those that a restart does not find. Older updates
+//! count as flushed to tables.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -28,7 +31,8 @@ pub struct LoggedUpdate {
     pub before: Option<Record>,
     pub after: Option<Record>,
     pub was_damaged: bool,
-    /// Whether a real journal could store this update as a delta, which is lost if the key's previous update is.
+    /// Whether a real journal could store this update as a delta, which is lost if the key's previous update
+    /// is.
     pub is_delta: bool,
 }
 
@@ -53,7 +57,8 @@ pub struct Log {
     flushing: Option<(u64, u64, u64)>,
     opens: u32,
     batches: WrittenBatches,
-    /// The last update before the final batch, if a restart found that batch in the journal and has not rewritten it yet. Until then, the node cannot know whether the batch is durable.
+    /// The last update before the final batch, if a restart found that batch in the journal and has not
+    /// rewritten it yet. Until then, the node cannot know whether the batch is durable.
     before_doubtful_batch: Option<u64>,
     is_full: bool,
     /// Whether syncs report success without doing anything.
@@ -119,7 +124,8 @@ impl Log {
         self.applied + 1
     }
 
-    /// Forgets the updates of `key` after a fault has wiped it, so that a power cut does not restore an older state. The node is still notified when these updates are synced.
+    /// Forgets the updates of `key` after a fault has wiped it, so that a power cut does not restore an older
+    /// state. The node is still notified when these updates are synced.
     pub fn forget(&mut self, key: &Key) {
         self.recent.retain(|update| update.key != *key);
     }
@@ -154,7 +160,8 @@ impl Log {
         self.recent.iter().rposition(|update| update.number <= number).map_or(0, |index| index + 1)
     }
 
-    /// Starts writing after a restart, and rewrites the last batch if it may be only in the page cache. Does nothing if the disk is full.
+    /// Starts writing after a restart, and rewrites the last batch if it may be only in the page cache. Does
+    /// nothing if the disk is full.
     pub fn begin(&mut self) -> Result<(), FileError> {
         match self.journal_mut().begin() {
             Ok(()) => {
@@ -169,7 +176,8 @@ impl Log {
         }
     }
 
-    /// Writes all updates since the last batch, repeating each one's number to fill `update_bytes`. Returns `false` if a sync is in progress, nothing is new, or the disk is full.
+    /// Writes all updates since the last batch, repeating each one's number to fill `update_bytes`. Returns
+    /// `false` if a sync is in progress, nothing is new, or the disk is full.
     pub fn write(&mut self, update_bytes: usize) -> Result<bool, FileError> {
         self.begin()?;
         let is_syncing = self.written != self.synced;
@@ -201,7 +209,8 @@ impl Log {
         Ok(true)
     }
 
-    /// Syncs the last batch, and returns its last ticket. If `fails` is set, the journal has to rewrite the batch.
+    /// Syncs the last batch, and returns its last ticket. If `fails` is set, the journal has to rewrite the
+    /// batch.
     pub fn sync(&mut self, fails: bool) -> Result<Option<Ticket>, FileError> {
         if self.written == self.synced {
             return Ok(None);
@@ -258,7 +267,8 @@ impl Log {
         }
     }
 
-    /// Returns the directory as a power cut would leave it. A disk with lying syncs keeps a random prefix of the unsynced changes. Other disks can lose any of them, fully or partly.
+    /// Returns the directory as a power cut would leave it. A disk with lying syncs keeps a random prefix of
+    /// the unsynced changes. Other disks can lose any of them, fully or partly.
     pub fn after_power_cut(&self, draws: &mut Draws) -> Directory {
         let files = self.journal().files();
         files.after_power_cut(if self.is_lying {
@@ -273,9 +283,11 @@ impl Log {
         self.journal().files().clone()
     }
 
-    /// Opens the journal in `directory`, as a restart does. Updates after `synced_max` may be only in the page cache.
+    /// Opens the journal in `directory`, as a restart does. Updates after `synced_max` may be only in the
+    /// page cache.
     ///
-    /// Returns the recent updates and the journal's contents. The caller must undo the updates that are missing from the journal, and [keep](Self::keep) the others.
+    /// Returns the recent updates and the journal's contents. The caller must undo the updates that are
+    /// missing from the journal, and [keep](Self::keep) the others.
     pub fn open(
         &mut self,
         directory: Directory,

@@ -1,4 +1,5 @@
-//! Execution of a node's storage requests, with the limits and failure modes of the real store. The tests in `contract.rs` compare the two.
+//! Execution of a node's storage requests, with the limits and failure modes of the real store. The tests in
+//! `contract.rs` compare the two.
 
 use std::ops::Bound;
 
@@ -46,7 +47,8 @@ impl Limits {
     }
 
     fn allow(&self, record: &Record) -> bool {
-        /// The value size up to which a record is far below the real store's limits, and need not be encoded to check them.
+        /// The value size up to which a record is far below the real store's limits, and need not be encoded
+        /// to check them.
         const SMALL_BYTES: u64 = 1 << 20;
         let entries = |version: &Version| match &version.value {
             Value::DataType(value) => version.past.entries().len().max(value.clock().entries().len()),
@@ -126,7 +128,8 @@ impl Disk {
         self.cluster = Some(cluster);
     }
 
-    /// Applies an update, which is visible immediately and durable after the next sync. Fails if the record is damaged or would exceed a limit.
+    /// Applies an update, which is visible immediately and durable after the next sync. Fails if the record
+    /// is damaged or would exceed a limit.
     pub fn try_apply(
         &mut self,
         ticket: Ticket,
@@ -214,7 +217,8 @@ impl Disk {
         occupied.map(|(partition, _)| *partition).collect()
     }
 
-    /// Returns a page of index entries. The real store's index is not ordered by partition, so entries outside the scan also count against its limit, and a page can end early or even be empty.
+    /// Returns a page of index entries. The real store's index is not ordered by partition, so entries
+    /// outside the scan also count against its limit, and a page can end early or even be empty.
     pub fn scan(&self, scan: &Scan, indexer: Indexer) -> EntryPage {
         let page_of = |scan: &Scan| {
             scan.of(

@@ -24,7 +24,8 @@ impl Recorder {
         self.is_in_fault = false;
     }
 
-    /// Records what a stopped node has lost. `synced` holds the keys that lost updates which the disk had confirmed.
+    /// Records what a stopped node has lost. `synced` holds the keys that lost updates which the disk had
+    /// confirmed.
     pub fn record_loss(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, synced: &BTreeSet<Key>) {
         self.record_disk(snapshot, node, |key| Occasion::Stop { was_synced: synced.contains(key) });
     }

@@ -7,7 +7,9 @@ use super::Recorder;
 use crate::explanation::trace::recording::Recording;
 
 impl Recorder {
-    /// Returns the steps and samples since the last part, with their messages, and the finished requests. Messages that are still needed carry over into the next part. Faults and downtimes come with the last part.
+    /// Returns the steps and samples since the last part, with their messages, and the finished requests.
+    /// Messages that are still needed carry over into the next part. Faults and downtimes come with the last
+    /// part.
     pub fn take_part(&mut self, at_ns: u64) -> Recording {
         self.ops.forget_old(at_ns);
         let whole = &mut self.recording;
@@ -45,7 +47,8 @@ impl Recorder {
             if open.contains(&index) { &mut whole.requests } else { &mut part.requests }.push(request);
         }
         self.calls.values_mut().for_each(|call| call.request = open.range(..call.request).count());
-        self.requests = whole.requests.iter().zip(0..).map(|(trace, index)| (trace.request.0, index)).collect();
+        self.requests =
+            whole.requests.iter().zip(0..).map(|(trace, index)| (trace.request.0, index)).collect();
         part
     }
 }

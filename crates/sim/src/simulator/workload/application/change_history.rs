@@ -1,6 +1,7 @@
 //! The history of changes to one data type, for the checkers.
 //!
-//! From the outside, the checkers can follow a counter or a set as long as nothing deletes it. Any other history is opaque to them, and `oracle/change_log.rs` checks its value using the dots.
+//! From the outside, the checkers can follow a counter or a set as long as nothing deletes it. Any other
+//! history is opaque to them, and `oracle/change_log.rs` checks its value using the dots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -38,7 +39,8 @@ impl ChangeHistory {
         }
     }
 
-    /// Adds a change, and returns the range of its entries in the history. `read` is the state whose context the change carries, and when a client last received it.
+    /// Adds a change, and returns the range of its entries in the history. `read` is the state whose context
+    /// the change carries, and when a client last received it.
     pub fn begin(
         &mut self,
         (client, request): (usize, RequestId),
@@ -70,7 +72,8 @@ impl ChangeHistory {
         let mut parts: Vec<Change> = op.adds.iter().map(|element| Change::Add(text(element))).collect();
         let value = read.and_then(|(state, _)| MergedValue::of_any(state));
         for element in &op.removes {
-            let is_shown = value.iter().flat_map(|merged| elements(merged, &Path::new())).any(|shown| shown == element);
+            let is_shown =
+                value.iter().flat_map(|merged| elements(merged, &Path::new())).any(|shown| shown == element);
             match read.filter(|_| !op.adds.contains(element)) {
                 Some(_) if !is_shown => {}
                 Some(&(_, read_ns)) => parts.push(Change::Remove { elements: vec![text(element)], read_ns }),
@@ -92,7 +95,12 @@ impl ChangeHistory {
         let value = match history.kind {
             KeyKind::Counter => Reading::Sum(merged.map_or(0, |value| counter_value(&value, &Path::new()))),
             KeyKind::Set => Reading::Elements(
-                merged.iter().flat_map(|value| elements(value, &Path::new())).map(text).filter(is_clear).collect(),
+                merged
+                    .iter()
+                    .flat_map(|value| elements(value, &Path::new()))
+                    .map(text)
+                    .filter(is_clear)
+                    .collect(),
             ),
             _ => return history,
         };

@@ -1,4 +1,5 @@
-//! Export of a transcript as a Jepsen history, with one EDN map per line. `docs/lab/operations.md` describes the operations.
+//! Export of a transcript as a Jepsen history, with one EDN map per line. `docs/lab/operations.md` describes
+//! the operations.
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -23,7 +24,8 @@ impl Transcript {
             events.push((entry.end.map_or(unfinished, |(moment, _)| moment), entry, Some(entry.outcome())));
         }
         events.sort_by_key(|(moment, ..)| *moment);
-        // A Jepsen process runs one operation at a time, so a client needs one process per map field. The last ones make the final reads.
+        // A Jepsen process runs one operation at a time, so a client needs one process per map field. The
+        // last ones make the final reads.
         let lanes = (self.clients + 1) * self.names_per_key;
         let mut processes: Vec<usize> = (0..lanes).collect();
         let mut index = 0;
@@ -81,7 +83,9 @@ impl Transcript {
             Operation::Change { id, change, .. } => match change {
                 Change::Increment(amount) => ("add", amount.to_string()),
                 Change::Add(element) => ("add", string(element)),
-                Change::Remove { elements, .. } => ("remove", set(elements.iter().map(|element| string(element)))),
+                Change::Remove { elements, .. } => {
+                    ("remove", set(elements.iter().map(|element| string(element))))
+                }
                 _ => ("write", id.0.to_string()),
             },
         }

@@ -38,7 +38,8 @@ impl Transcript {
     }
 }
 
-/// Drops the gets that found no value because of a delete or an expiry. Their clients cannot tell which write they observed.
+/// Drops the gets that found no value because of a delete or an expiry. Their clients cannot tell which write
+/// they observed.
 fn drop_ambiguous_reads(entries: &mut Vec<&Entry>, may_expire: bool) {
     let is_delete = |entry: &&&Entry| matches!(entry.operation, Operation::Write { edit: Edit::Delete, .. });
     let first_delete = entries.iter().find(is_delete).map(|entry| entry.began);
@@ -69,7 +70,8 @@ fn first_violation(entries: &[&Entry]) -> Option<Violation> {
     let history: Vec<_> = entries.iter().filter_map(operation).collect();
     Some(match linearizability::check(&history).err()? {
         Anomaly::Stale { stale, newer, proof } => {
-            // Each of the two values must follow the other. Report the one written first as the older, which is what a reader expects.
+            // Each of the two values must follow the other. Report the one written first as the older, which
+            // is what a reader expects.
             let is_reversed = |(old, new): &(usize, usize)| {
                 matches!(history[*new].access, Access::Read(_))
                     && history[*new].access.value() < history[*old].access.value()

@@ -17,7 +17,8 @@ pub(crate) struct UnseenWrite {
 }
 
 impl Truth {
-    /// Records the times of a write. `acknowledged_ns` is `None` unless the client received the acknowledgement.
+    /// Records the times of a write. `acknowledged_ns` is `None` unless the client received the
+    /// acknowledgement.
     pub(crate) fn set_times(&mut self, write: WriteId, began_ns: u64, acknowledged_ns: Option<u64>) {
         if let Some(record) = self.writes.get_mut(&write) {
             record.began_ns = began_ns;
@@ -57,12 +58,14 @@ impl Truth {
         }
     }
 
-    /// Returns the writes of `key` that `state` reflects, plus each delete of which it holds nothing, with everything that the delete had seen.
+    /// Returns the writes of `key` that `state` reflects, plus each delete of which it holds nothing, with
+    /// everything that the delete had seen.
     pub(crate) fn shown_with_deletes(&self, key: usize, state: &Siblings) -> WriteSet {
         let mut shown = self.known_in(state);
         let ids = self.writes_by_key.get(&key).filter(|of_key| !of_key.public.is_within(&shown));
         let floor = shown.floor();
-        let ids = ids.into_iter().flat_map(|of_key| of_key.ids.iter().skip(floor.saturating_sub(of_key.first)));
+        let ids =
+            ids.into_iter().flat_map(|of_key| of_key.ids.iter().skip(floor.saturating_sub(of_key.first)));
         for delete in ids.filter_map(|id| self.get(*id)).filter(|write| write.deletes) {
             if !self.of_siblings(state).any(|write| self.is_among(write, &delete.known_writes)) {
                 shown.join(&delete.known_writes);
@@ -111,7 +114,8 @@ impl Truth {
         of_key.at((of_key.first..=record.place).rfind(is_both)?)
     }
 
-    /// Returns the oldest write that some but not all writers of `writes` had seen. All of `writes` must belong to one key.
+    /// Returns the oldest write that some but not all writers of `writes` had seen. All of `writes` must
+    /// belong to one key.
     pub(crate) fn first_disputed(&self, writes: &BTreeSet<WriteId>) -> Option<WriteId> {
         let by_any = self.known_to(writes.iter().copied());
         let unseen = writes.iter().filter_map(|id| by_any.without(&self.get(*id)?.known_writes).next());
