@@ -6,6 +6,11 @@ cd "$(dirname "$0")/.."
 
 cargo fmt --all --check
 cargo clippy --workspace --all-targets --locked -- -D warnings
+# Clippy has no lint for this.
+if git grep -nE 'let \([^()]*,[^()]*\) = \([^()]*,[^()]*\);' -- '*.rs'; then
+  echo "bind one name with each \`let\` (above)"
+  exit 1
+fi
 RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 
 # Each crate must have everything that it needs in its own package.

@@ -1,74 +1,86 @@
-//! Implements the protocol core of Cartwheel: an always-writable, leaderless key-value store modelled on
-//! Amazon's Dynamo (SOSP 2007). The core is a single *sans-IO* state machine: it does no I/O itself.
+//! The protocol core of Cartwheel, an always-writable, leaderless key-value store modelled on Amazon's Dynamo
+//! (SOSP 2007).
+//!
+//! A [`Node`] is a *sans-IO* state machine: it takes inputs, returns outputs, and does no I/O itself. A
+//! *driver*, such as the simulator or the production server, connects it to a network, a disk and a clock.
 //!
 //! ```
 //! use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
-//! use cartwheel_core::storage::StorageOp;
+//! use cartwheel_core::storage::{StorageOp, StorageRequest};
 //! use cartwheel_core::{Boot, ClientOp, ClientRequest, Config, Input, Key, Node, Outbox, Output};
 //! use cartwheel_core::{Quorum, ReadOptions, ring::Ring, time::Now};
 //!
 //! // The only node of a cluster starts on an empty disk.
-//! let (id, now, mut out) = (NodeId::from_name("n1"), Now::default(), Outbox::new());
+//! let id = NodeId::from_name("n1");
 //! let mut config = Config::new(id, Ring::new(&[id], 8, 1).expect("a valid ring"));
-//! (config.n, config.r, config.w) = (1, Quorum::All, Quorum::All);
+//! config.n = 1;
+//! config.r = Quorum::All;
+//! config.w = Quorum::All;
 //! let store = StoreId(1);
 //! let boot = Boot { store, number: 1, continuous_since: 1, owed: vec![], cluster: None, seed: [7; 32] };
+//! let now = Now::default();
+//! let mut out = Outbox::new();
 //! let mut node = Node::start(config.into(), boot, now, &mut out);
 //!
 //! // A client's get goes in, and a request for the disk comes out. The driver would execute it.
-//! let (key, op) = (Key::new(b"carts", b"alice"), ClientOp::Get(ReadOptions::default()));
+//! let key = Key::new(b"carts", b"alice");
+//! let op = ClientOp::Get(ReadOptions::default());
 //! let get = ClientRequest { call: CallId(1), request: RequestId(1), key, op, timeout: None };
 //! node.handle(now, Input::Client(get), &mut out);
-//! assert!(out.drain().any(|it| matches!(it, Output::Storage(it) if matches!(it.op, StorageOp::Read { .. }))));
+//! assert!(out.drain().any(|output| {
+//!     matches!(output, Output::Storage(StorageRequest { op: StorageOp::Read { .. }, .. }))
+//! }));
 //! ```
 //!
-//! # The paper's techniques
+//! # Where to look
 //!
-//! | technique | where |
+//! | to | see |
 //! |---|---|
-//! | consistent hashing | [`ring`] |
-//! | vector clocks, reconciled by readers | [`version`] |
-//! | sloppy quorums and hinted handoff | `coordinator/quorum.rs`, `coordinator/put/slots.rs`, `replica/hint_delivery.rs` |
-//! | anti-entropy with Merkle trees | [`anti_entropy`] |
-//! | gossip and failure detection | [`membership`] |
+//! | drive a node | [`Node`], [`NodeConfig`], [`Input`], [`Output`], [`storage`] |
+//! | place keys by consistent hashing | [`ring`] |
+//! | work with vector clocks and siblings | [`version`] |
+//! | choose which replicas a get asks | [`read_policy`] |
+//!
+//! To read the protocol itself, start with `ARCHITECTURE.md` in the repository. Items that only Cartwheel's
+//! own crates need are hidden from these pages.
 //!
 //! # The contract
 //!
 //! The driver passes one [`Input`] and the current time to [`Node::handle`], and the node adds [`Output`]s to
-//! the caller's [`Outbox`]. The node never blocks and never reads a clock. It draws all random numbers from
-//! the seed in its [`Boot`], and it never depends on the order of a hash table or on floating-point numbers.
-//! Therefore **the same inputs at the same times give the same outputs, bit for bit, on every platform.** The
-//! list of inputs is a complete trace of the node. Replay in the simulator and the flight recorder depend on
-//! this.
+//! an [`Outbox`]. The node never blocks or reads a clock. It takes all random numbers from the seed in its
+//! [`Boot`], and never depends on the order of a hash table or on floating-point numbers. Therefore **within
+//! one build, the same inputs at the same times give the same outputs on every platform.**
 //!
 //! The driver has three duties:
 //!
-//! 1. It carries out the outputs in the order in which the node added them.
-//! 2. It executes storage requests as described in [`storage`].
-//! 3. It calls [`Node::handle`] with [`Input::Timeout`] when the time returned by [`Node::next_timeout`] has
-//!    come.
+//! 1. Carry out the outputs in order.
+//! 2. Execute storage requests as [`storage`] describes.
+//! 3. Call [`Node::handle`] with [`Input::Timeout`] at the time that [`Node::next_timeout`] returns.
 //!
-//! Messages may be lost, repeated, delayed or reordered.
+//! Messages may be lost, duplicated, delayed or reordered.
 //!
-//! # The promise
+//! # The guarantee
 //!
-//! A put that was answered with success is never lost while fewer than W of the nodes that acknowledged it
-//! lose their disks. A put is never refused because a replica is down, as long as W nodes can be reached.
+//! An acknowledged put is never lost as long as fewer than W of the nodes that acknowledged it lose their
+//! disks. A put is never rejected because a replica is down, as long as W nodes can be reached. Three rules
+//! ensure this:
 //!
-//! Three parts of the code keep this promise:
-//!
-//! - [`version`] drops a version only if the writer of another version had seen it.
-//! - [`replica::Record`] ensures that a dot identifies one write for ever.
-//! - The coordinators store a durable hint for every home that did not acknowledge a write.
+//! - A version is dropped only if the writer of another version had seen it ([`version`]).
+//! - No two writes ever get the same dot ([`replica::Record`]).
+//! - A coordinator stores a durable hint for every replica that has not acknowledged a write.
 
 #![no_std]
 
 extern crate alloc;
 
+#[doc(hidden)]
 pub mod anti_entropy;
 mod background;
+#[doc(hidden)]
 pub mod boundary;
+#[doc(hidden)]
 pub mod bucket;
+#[doc(hidden)]
 pub mod canonical;
 mod client_view;
 #[warn(missing_docs)]
@@ -78,18 +90,23 @@ mod compat;
 mod config;
 mod coordinator;
 mod cx;
+#[doc(hidden)]
 pub mod datatype;
 mod deadlines;
 mod deque_map;
+#[doc(hidden)]
 pub mod flaw;
 pub mod id;
+#[doc(hidden)]
 pub mod import;
 #[doc(hidden)]
 pub mod internal;
 mod invariants;
 mod key;
 mod limits;
+#[doc(hidden)]
 pub mod listing;
+#[doc(hidden)]
 pub mod membership;
 pub mod message;
 #[warn(missing_docs)]
@@ -112,7 +129,9 @@ pub mod time;
 mod transit;
 pub mod version;
 
+#[doc(hidden)]
 pub use background::BackgroundStatus;
+#[doc(inline)]
 pub use boundary::{
     AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, ClientReply, ClientRequest, Condition,
     Event, Input, InvalidRequest, NodeInput, Outbox, Output, Quorum, QuorumKind, ReadOptions, UnmetCondition,
@@ -124,8 +143,10 @@ pub use clocks::ClockReading;
 pub use compat::former_names::{Healing, Invalid, Unfit, coverage};
 pub use compat::node::Node;
 pub use config::{Boot, Config, ConfigError, RepairMechanisms};
+#[doc(hidden)]
 pub use coordinator::quorum::Needs;
 pub use key::Key;
 pub use node::Status;
 pub use node_config::NodeConfig;
+#[doc(hidden)]
 pub use peer_requests::Purpose;

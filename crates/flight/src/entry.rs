@@ -6,7 +6,7 @@ use cartwheel_core::internal::Input;
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::{Boot, NodeConfig};
 use cartwheel_wire::{
-    AmendmentReader, DecodeError, LengthSlot, SplitMessage, decode_boot, decode_config, encode_boot,
+    DecodeError, DeltaReader, LengthSlot, SplitMessage, decode_boot, decode_config, encode_boot,
     encode_config, put_input, write_padded_varint,
 };
 use prost::Message as _;
@@ -226,8 +226,8 @@ impl Entries {
         self.add_with(now, |message| put_input(message, input, encoded));
     }
 
-    pub(crate) fn add_delta(&mut self, now: Now, amendment: &[u8]) {
-        self.add_with(now, |message| message.bytes.extend_from_slice(amendment));
+    pub(crate) fn add_delta(&mut self, now: Now, delta: &[u8]) {
+        self.add_with(now, |message| message.bytes.extend_from_slice(delta));
     }
 
     fn add_with(&mut self, now: Now, put_input: impl FnOnce(&mut SplitMessage)) {
@@ -300,7 +300,7 @@ fn zigzag(value: i64) -> u64 {
 pub fn decode_entries(
     since: Now,
     mut plain: Bytes,
-    amendments: &mut AmendmentReader,
+    deltas: &mut DeltaReader,
 ) -> Result<(u64, Vec<RecordedInput>), DecodeError> {
     let first = prost::encoding::decode_varint(&mut plain)?;
     let mut last = since;
@@ -313,7 +313,7 @@ pub fn decode_entries(
         };
         entries.push(RecordedInput {
             now: last,
-            input: amendments.decode_input(entry.input)?,
+            input: deltas.decode_input(entry.input)?,
             digest: entry.digest,
         });
     }

@@ -17,7 +17,7 @@
 //! startup. Every other frame holds the number of its first input, followed by entries: a relative time, the
 //! digest of the outputs, and the input. Entries are encoded in protobuf, as in `cartwheel-wire`. Large
 //! values that the segment already contains are replaced by their hashes (`repeated_values.rs`). An input
-//! with large sets or maps is written as a [delta](cartwheel_wire::AmendmentWriter) against bases in the same
+//! with large sets or maps is written as a [delta](cartwheel_wire::DeltaWriter) against bases in the same
 //! segment.
 //!
 //! A torn or damaged frame does not prevent reading the others. However, later references to its values

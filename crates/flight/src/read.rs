@@ -6,7 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use cartwheel_wire::{AmendmentReader, DecodeError};
+use cartwheel_wire::{DecodeError, DeltaReader};
 
 use crate::entry::{Head, RecordedInput, decode_entries};
 use crate::format::{self, FRAME_HEAD_BYTES, FrameOutcome, MAGIC, MAGIC_1, MAGIC_2, PAYLOAD_BYTES_MAX};
@@ -45,7 +45,7 @@ pub struct Segment {
     offset: usize,
     /// The large values read so far, or `None` for a segment in format 1.
     values: Option<ReadValues>,
-    amendments: AmendmentReader,
+    deltas: DeltaReader,
     /// The inputs of the last frame that have not been returned yet.
     remaining: VecDeque<(u64, RecordedInput)>,
 }
@@ -59,16 +59,8 @@ impl Segment {
     pub fn of(path: &Path, bytes: Bytes) -> Result<Self, SegmentError> {
         let (head, offset) = head(path, &bytes)?;
         let values = (!bytes.starts_with(&MAGIC_1)).then(ReadValues::default);
-        let amendments = AmendmentReader::default();
-        Ok(Self {
-            head,
-            path: path.to_owned(),
-            bytes,
-            offset,
-            values,
-            amendments,
-            remaining: VecDeque::new(),
-        })
+        let deltas = DeltaReader::default();
+        Ok(Self { head, path: path.to_owned(), bytes, offset, values, deltas, remaining: VecDeque::new() })
     }
 }
 
@@ -99,7 +91,7 @@ impl Iterator for Segment {
                     Some(values) => values.restore(plain),
                     None => Ok(plain),
                 };
-                match plain.and_then(|plain| decode_entries(self.head.since, plain, &mut self.amendments)) {
+                match plain.and_then(|plain| decode_entries(self.head.since, plain, &mut self.deltas)) {
                     Ok((first, inputs)) => {
                         self.remaining = (first..).zip(inputs).collect();
                         self.next()

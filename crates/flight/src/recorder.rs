@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::internal::{Input, Output};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_wire::AmendmentWriter;
+use cartwheel_wire::DeltaWriter;
 
 use crate::digest::OutputDigest;
 use crate::entry::{BootStart, Entries, Origin, Values};
@@ -67,7 +67,7 @@ pub struct Recorder {
     values: Values,
     digest: OutputDigest,
     batch: Entries,
-    amendments: AmendmentWriter,
+    deltas: DeltaWriter,
     /// The total size of the batches that depend on the current delta bases.
     dependent_bytes: u64,
     limits: Limits,
@@ -98,7 +98,7 @@ impl Recorder {
             values,
             digest,
             batch: Entries::new(0),
-            amendments: AmendmentWriter::default(),
+            deltas: DeltaWriter::default(),
             dependent_bytes: 0,
             limits,
             queue: Some(queue),
@@ -117,8 +117,8 @@ impl Recorder {
     }
 
     fn add(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
-        match self.amendments.encode_input(input) {
-            Some(amendment) => self.batch.add_delta(now, &amendment),
+        match self.deltas.encode_input(input) {
+            Some(delta) => self.batch.add_delta(now, &delta),
             None => self.batch.add(now, input, bytes),
         }
     }
@@ -146,11 +146,11 @@ impl Recorder {
         let bytes = batch.bytes() as u64;
         self.dependent_bytes += if batch.needs_bases { bytes } else { 0 };
         // Forgotten bases must be written again, so a small segment may grow until that cost is amortized.
-        let bytes_max = (2 * self.amendments.bases_bytes()).min(self.limits.bytes_max / 4);
+        let bytes_max = (2 * self.deltas.bases_bytes()).min(self.limits.bytes_max / 4);
         if self.dependent_bytes >= bytes_max.max(segment_bytes(self.limits) / 2) {
             self.forget_bases();
         }
-        batch.leaves_bases = self.amendments.bases_bytes() > 0;
+        batch.leaves_bases = self.deltas.bases_bytes() > 0;
         self.batch.needs_bases = batch.leaves_bases;
         let is_full = self.gauges.queued.load(Ordering::Relaxed) + bytes > QUEUE_BYTES_MAX
             && self.gauges.queued.load(Ordering::Relaxed) > 0;
@@ -169,7 +169,7 @@ impl Recorder {
 
     /// Forgets the delta bases, so that the writer can start a new segment with the next batch.
     fn forget_bases(&mut self) {
-        self.amendments = AmendmentWriter::default();
+        self.deltas = DeltaWriter::default();
         self.dependent_bytes = 0;
         self.batch.needs_bases = false;
     }

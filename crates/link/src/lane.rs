@@ -5,7 +5,7 @@ use cartwheel_core::id::OpId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{AntiEntropyMessage, ForwardMessage, ReplicaMessage};
-use cartwheel_wire::AmendmentWriter;
+use cartwheel_wire::DeltaWriter;
 
 /// Whether a client may be waiting for a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub(crate) fn value_bytes(message: &Message) -> u64 {
         Message::Coverage(ListingMessage::Answer { result: Ok(page), .. }) => {
             page.entries.iter().map(|entry| entry.bytes() as u64).sum()
         }
-        _ => AmendmentWriter::state_of(message).map_or(0, |state| state.value_bytes()),
+        _ => DeltaWriter::state_of(message).map_or(0, |state| state.value_bytes()),
     }
 }
 
@@ -93,17 +93,17 @@ impl Lane {
     const BACKGROUND: u8 = 8;
     /// Deltas of a set have to wait for its full value, so they get separate lanes and do not wait for plain
     /// values as well.
-    const AMENDMENTS: u8 = 4;
+    const DELTAS: u8 = 4;
     const CLASS: u8 = 3;
 
     /// Returns the lane for a message of size `bytes`. Each class's size limit is 16 times that of the
     /// previous class.
-    pub fn new(priority: Priority, is_amendment: bool, bytes: u64, small_bytes_max: u64) -> Self {
+    pub fn new(priority: Priority, is_delta: bool, bytes: u64, small_bytes_max: u64) -> Self {
         let class =
             (0..Self::CLASS).find(|class| bytes <= small_bytes_max << (4 * class)).unwrap_or(Self::CLASS);
-        let amendments = if is_amendment && class > 0 { Self::AMENDMENTS } else { 0 };
+        let deltas = if is_delta && class > 0 { Self::DELTAS } else { 0 };
         let background = if priority == Priority::Background { Self::BACKGROUND } else { 0 };
-        Self(background | amendments | class)
+        Self(background | deltas | class)
     }
 
     pub fn from_number(number: u8) -> Option<Self> {

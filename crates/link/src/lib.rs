@@ -36,8 +36,8 @@ pub use self::sender::{
 /// The protocol versions that this release supports. The handshake negotiates one per connection.
 pub const VERSIONS: RangeInclusive<u32> = 1..=CHUNKS_VERSION;
 /// The first version in which a message with large sets or maps can be sent as a
-/// [delta](cartwheel_wire::AmendmentWriter).
-pub const AMENDMENTS_VERSION: u32 = 2;
+/// [delta](cartwheel_wire::DeltaWriter).
+pub const DELTAS_VERSION: u32 = 2;
 /// The first version with chunks, acknowledgements and reports.
 pub const CHUNKS_VERSION: u32 = 3;
 

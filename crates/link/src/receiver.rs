@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cartwheel_core::internal::{LinkMessage, Message};
 use cartwheel_core::time::Instant;
 use cartwheel_wire::limits::MESSAGE_BYTES_MAX;
-use cartwheel_wire::{AmendmentReader, DecodeError, is_amendment};
+use cartwheel_wire::{DecodeError, DeltaReader, is_delta};
 
 use crate::frame::{self, FrameError, Kind};
 use crate::lane::{Lane, Priority};
@@ -21,7 +21,7 @@ const UNFINISHED_BYTES_MAX: usize = 2 * MESSAGE_BYTES_MAX;
 pub struct Receiver {
     buffer: BytesMut,
     unfinished: [Option<Unfinished>; Lane::COUNT],
-    amendments: AmendmentReader,
+    deltas: DeltaReader,
     /// The number of chunks and probes received.
     received: u64,
     acknowledged: u64,
@@ -136,8 +136,8 @@ impl Receiver {
     }
 
     fn decode(&mut self, bytes: Bytes, priority: Priority) -> Result<Received, LinkError> {
-        let encoding = (!is_amendment(&bytes)).then(|| bytes.clone());
-        match self.amendments.decode_message(bytes) {
+        let encoding = (!is_delta(&bytes)).then(|| bytes.clone());
+        match self.deltas.decode_message(bytes) {
             Err(error @ DecodeError::NoBase) => Err(LinkError::NoBase(error)),
             message => Ok(Received { message, encoding, priority }),
         }

@@ -69,8 +69,7 @@ pub fn link(mut bytes: &[u8]) {
 /// Decodes one unframed message, because the frame checksum would reject most fuzzer inputs. Any message that
 /// decodes must round-trip.
 pub fn message(bytes: &[u8]) {
-    if let Ok(message) =
-        cartwheel_wire::AmendmentReader::default().decode_message(Bytes::copy_from_slice(bytes))
+    if let Ok(message) = cartwheel_wire::DeltaReader::default().decode_message(Bytes::copy_from_slice(bytes))
     {
         let decoded = cartwheel_wire::decode_message(cartwheel_wire::encode_message(&message));
         assert_eq!(decoded.ok(), Some(message), "a message must round-trip");

@@ -56,8 +56,10 @@ fn summarise(report: &Report) {
 fn figure(unthrottled: &Report, throttled: &Report) -> Figure {
     let panel = |title: &str, y, of: fn(&[TimelineEntry]) -> f64| {
         let points = |report: &Report| -> Vec<_> {
-            let points =
-                report.timeline.chunks(ENTRIES_PER_POINT).map(|it| (it[0].from_ms as f64 / 1_000.0, of(it)));
+            let points = report
+                .timeline
+                .chunks(ENTRIES_PER_POINT)
+                .map(|entries| (entries[0].from_ms as f64 / 1_000.0, of(entries)));
             points.take_while(|(seconds, _)| *seconds <= SHOWN_SECONDS).collect()
         };
         let series = vec![

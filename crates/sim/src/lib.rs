@@ -1,5 +1,5 @@
-//! Simulates clusters deterministically: a scenario and a seed give the same run, bit for bit, on every
-//! machine with the same build.
+//! A deterministic simulator of Cartwheel clusters. A scenario and a seed give the same run, bit for bit, on
+//! every machine with the same build.
 //!
 //! ```
 //! let text = r#"
@@ -18,18 +18,19 @@
 //! # Ok::<(), cartwheel_sim::ScenarioError>(())
 //! ```
 //!
-//! [`ScenarioFile::run`] takes a seed, and returns a [`Report`]. [`ScenarioFile::run_observed`] also passes
-//! what happens to [`Observers`]. Four modules handle one run:
+//! The unchanged protocol core of the production node runs on simulated networks, disks and clocks. The
+//! manual describes the format of scenario files.
 //!
-//! - `scenario` describes it: it reads, writes and checks scenario files.
-//! - `simulator` runs it: the unchanged protocol core of the production node gets simulated networks, disks
-//!   and clocks, the clients of a [`workload`], and the faults of the [`nemesis`].
-//! - `judging` judges it: oracles check the promises of the cluster, and `cartwheel-check` rules on what the
-//!   clients saw.
-//! - `explanation` explains it to people and other tools: as a [`report`], a cause, a [`trace`] or a
-//!   [`replay`](mod@replay).
+//! | to | use |
+//! |---|---|
+//! | run one seed, and get its [`Report`] | [`ScenarioFile::run`] |
+//! | see each operation as it completes | [`ScenarioFile::run_observed`], [`Observers`] |
+//! | generate a random scenario from a seed | [`swarm`] |
+//! | run many seeds | [`fuzz`] |
+//! | reduce a failing run | [`shrink`] |
+//! | add a read policy | [`scenario::register_read_policy`] |
 //!
-//! `search` stands above them. It draws the [`swarm`], [`fuzz`]es many runs, and [`shrink`]s those that fail.
+//! Items that only Cartwheel's own crates need are hidden from these pages.
 
 mod compat;
 mod explanation;
@@ -43,22 +44,29 @@ mod search;
 mod simulator;
 
 #[expect(deprecated, reason = "programs for earlier releases call them")]
+#[doc(hidden)]
 pub use compat::deprecated::{replay, run, run_and_spell_out, run_observed, run_recorded};
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use compat::former_names::{Lived, Moment, run_heard, run_watched};
 pub use compat::observers::{NodeEvent, NodeStep, Observers, StepCause};
 #[doc(hidden)]
-pub use compat::{application, cause};
-pub use compat::{corpus, fuzz, nemesis, shrink, swarm};
+pub use compat::{application, cause, corpus, nemesis};
+pub use compat::{fuzz, shrink, swarm};
 pub use explanation::operations::{OperationRow, Staleness};
+pub use explanation::report;
 pub use explanation::report::Report;
 pub use explanation::timeline::TimelineEntry;
 #[doc(hidden)]
 pub use explanation::words::counted;
-pub use explanation::{replay, report, trace};
-pub use scenario::{Promise, Scenario, ScenarioError, ScenarioFile, latency};
+#[doc(hidden)]
+pub use explanation::{replay, trace};
+#[doc(hidden)]
+pub use scenario::latency;
+pub use scenario::{Promise, Scenario, ScenarioError, ScenarioFile};
+#[doc(hidden)]
 pub use search::museum;
+#[doc(hidden)]
 pub use simulator::{streams, workload};
 
 /// The commit of this build. A release build takes it from git, and any build from the variable

@@ -10,6 +10,7 @@ pub(crate) mod faults;
 pub(crate) mod file;
 mod first_ring;
 mod further_keys;
+#[doc(hidden)]
 pub mod latency;
 mod leader;
 mod load;
@@ -30,34 +31,53 @@ mod write;
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
 pub use self::connections::FurtherNetworkKeys;
 pub use crate::compat::checks::{Counter, Promise};
+#[doc(hidden)]
 pub use crate::compat::faults::{DiskDamage, Fault, FaultKind, NemesisSpec, Stall, Trigger};
 #[doc(hidden)]
 pub use crate::compat::former_names::Deed;
-pub use crate::compat::scenario::{ExpectSpec, Scenario, ScenarioFile};
+#[doc(hidden)]
+pub use crate::compat::scenario::ExpectSpec;
+pub use crate::compat::scenario::{Scenario, ScenarioFile};
 
+#[doc(hidden)]
 pub use application::AppVisit;
+#[doc(hidden)]
 pub use expiry::ExpirySpec;
+#[doc(hidden)]
 pub use faults::TypeStep;
 pub(crate) use first_ring::share;
+#[doc(hidden)]
 pub use further_keys::{
     FurtherClockKeys, FurtherClusterKeys, FurtherDiskKeys, FurtherExpectKeys, FurtherKeys,
     FurtherWorkloadKeys,
 };
+#[doc(hidden)]
 pub use latency::Latency;
+#[doc(hidden)]
 pub use leader::{LeaderReads, Replication};
 pub(crate) use load::{DiskSpeeds, VALUE_BYTES_MAX};
+#[doc(hidden)]
 pub use load::{RateChange, Routing, SlowDisk};
+#[doc(hidden)]
 pub use network::{NetworkSpec, PublishedLatencies};
+#[doc(hidden)]
 pub use origin::Origin;
 pub use parse::ScenarioError;
+#[doc(hidden)]
 pub use places::{Sites, ZoneSpec};
 pub use planted_bug::PlantedBug;
 pub use read_policy::{ReadPolicySpec, register_read_policy};
+#[doc(hidden)]
 pub use request_file::{ListedRequest, RequestFile, RequestKind};
-pub use units::{Chance, Probability, QuorumSpec, Span, TargetSpec};
+pub use units::Span;
+#[doc(hidden)]
+pub use units::{Chance, Probability, QuorumSpec, TargetSpec};
+#[doc(hidden)]
 pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
+#[doc(hidden)]
 pub use workload::{
     ArrivalSpec, ContextSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, UnusualVisit, WorkloadSpec,
 };
@@ -65,6 +85,7 @@ pub use workload::{
 /// The `[cluster]` section, whose settings apply to all nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[doc(hidden)]
 pub struct ClusterSpec {
     /// The number of founding members, named n1, n2 and so on.
     pub nodes: u32,
@@ -224,6 +245,7 @@ fn enabled() -> bool {
 /// so once more after the cluster has converged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[doc(hidden)]
 pub struct ListingSpec {
     /// The interval between listings while clients work and faults are injected.
     pub every: Span,
@@ -232,6 +254,7 @@ pub struct ListingSpec {
 /// The `[disk]` section: operation latencies, and the store's limits.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[doc(hidden)]
 pub struct DiskSpec {
     /// The time to read one record. The default averages 100 microseconds.
     pub read: Latency,
@@ -258,6 +281,7 @@ pub struct DiskSpec {
 /// Additional latencies of a single-device disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[doc(hidden)]
 pub struct DeviceSpec {
     /// The time for each record that a scan or a listing returns, in addition to one read at the start.
     pub scanned: Span,
@@ -284,6 +308,7 @@ impl Default for DiskSpec {
 /// The `[clock]` section: how far the nodes' clocks may deviate from true time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[doc(hidden)]
 pub struct ClockSpec {
     /// The maximum difference between a wall clock and the true time, in either direction.
     pub offset_max: Span,
@@ -296,6 +321,7 @@ pub struct ClockSpec {
 /// The `[museum]` section: a bug that tests switch on deliberately, and the oracles that must detect it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[doc(hidden)]
 pub struct MuseumSpec {
     /// The name of the planted bug, as `--flaw` accepts it.
     pub flaw: String,

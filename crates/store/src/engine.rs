@@ -41,7 +41,7 @@ use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
-use cartwheel_wire::{decode_key, encode_key, is_amendment, key_fits};
+use cartwheel_wire::{decode_key, encode_key, is_delta, key_fits};
 use indexmap::IndexMap;
 
 use crate::cluster_file;
@@ -400,7 +400,7 @@ impl Engine {
                 self.unindex_entries(&mut batch, &change.key)?;
             }
             match change.encoded.as_ref().zip(change.now.as_ref()) {
-                Some((encoded, now)) if is_amendment(encoded) => {
+                Some((encoded, now)) if is_delta(encoded) => {
                     batch.insert_delta(disk_key.clone(), encoded.clone(), now.clone());
                 }
                 Some((encoded, _)) => batch.insert(Keyspace::Records, disk_key.clone(), encoded.clone()),

@@ -3,10 +3,10 @@
 //!
 //! Conversions list all fields of a struct, so that the compiler points out where a new field must be added.
 
-mod amendment;
 mod cluster;
 mod common;
 mod datatype;
+mod delta;
 mod forward;
 mod input;
 mod listing;

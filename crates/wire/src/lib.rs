@@ -16,11 +16,11 @@
 //! panic, and the results uphold the invariants of the core's types. The values and key parts of a decoded
 //! message are slices of the receive buffer, so holding on to a value keeps the entire buffer in memory.
 
-mod amendment;
 mod cluster;
 mod context;
 mod convert;
 mod datatype;
+mod delta;
 mod error;
 mod index;
 mod input;
@@ -32,13 +32,13 @@ mod proto;
 mod record;
 mod split_message;
 
-pub use amendment::{
-    AmendmentPlan, AmendmentReader, AmendmentWriter, BASES_BYTES_MAX, decode_amended_record,
-    encode_record_amendment, has_large_value, is_amendment,
-};
 pub use cluster::{decode_cluster, encode_cluster};
 pub use context::{ContextFormat, decode_context, encode_context, encode_packed_context};
 pub use datatype::{decode_data_type, encode_data_type};
+pub use delta::{
+    BASES_BYTES_MAX, DeltaPlan, DeltaReader, DeltaWriter, decode_record_with_delta, encode_record_delta,
+    has_large_value, is_delta,
+};
 pub use error::{DecodeError, EncodeError};
 pub use index::{decode_index_key, encode_index_key, index_key_fits, index_prefix};
 pub use input::{

@@ -9,7 +9,7 @@ mod elements;
 pub use bounded::*;
 pub use elements::ElementList;
 
-include!("proto/generated/amendment.rs");
+include!("proto/generated/delta.rs");
 include!("proto/generated/cluster.rs");
 include!("proto/generated/common.rs");
 include!("proto/generated/datatype.rs");

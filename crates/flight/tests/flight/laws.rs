@@ -78,7 +78,7 @@ fn each_segment_has_the_bases_of_its_deltas() {
         for item in segment {
             let Item::Input(_, recorded) = item else { panic!("{item:?}") };
             if let Input::Peer { message, .. } = &recorded.input {
-                large_values += usize::from(is_later && cartwheel_wire::AmendmentWriter::amends(message));
+                large_values += usize::from(is_later && cartwheel_wire::DeltaWriter::uses_delta(message));
             }
         }
     }

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use bytes::buf::Chain;
 use cartwheel_core::internal::{Charge, Message, QueuedValues};
-use cartwheel_wire::AmendmentWriter;
+use cartwheel_wire::DeltaWriter;
 
 use super::{DropCause, Event, MessageId};
 use crate::Limits;
@@ -83,15 +83,15 @@ impl Queue {
     pub fn push(&mut self, message: Message, priority: Priority) -> MessageId {
         self.last_id += 1;
         let id = MessageId(self.last_id);
-        let is_amendment = AmendmentWriter::amends(&message);
+        let is_delta = DeltaWriter::uses_delta(&message);
         let bytes = value_bytes(&message);
-        let charge = match AmendmentWriter::state_of(&message) {
-            Some(state) if is_amendment && !self.limits.charges_whole_values => self.values.add_state(state),
+        let charge = match DeltaWriter::state_of(&message) {
+            Some(state) if is_delta && !self.limits.charges_whole_values => self.values.add_state(state),
             _ => self.values.add_bytes(bytes),
         };
         // The size of a delta is not known yet: it depends on which bases the receiver has when it is sent.
-        let expected_bytes = if is_amendment { 0 } else { bytes };
-        let lane = Lane::new(priority, is_amendment, expected_bytes, self.limits.small_bytes_max);
+        let expected_bytes = if is_delta { 0 } else { bytes };
+        let lane = Lane::new(priority, is_delta, expected_bytes, self.limits.small_bytes_max);
         self.len += 1;
         self.append(lane, Entry { id, message, priority, charge, transfer: None, was_interrupted: false });
         while let Some((lane, cause)) = self.next_victim() {

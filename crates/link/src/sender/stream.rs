@@ -6,14 +6,14 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cartwheel_core::internal::{LinkMessage, Message};
 use cartwheel_core::time::Instant;
 use cartwheel_wire::limits::{MESSAGE_BYTES_MAX, OPS_IN_TRANSIT_MAX};
-use cartwheel_wire::{AmendmentWriter, put_message, put_message_head};
+use cartwheel_wire::{DeltaWriter, put_message, put_message_head};
 
 use super::queue::{Queue, Transfer};
 use super::window::Window;
 use super::{DropCause, Event, MessageId};
 use crate::frame::{self, Kind};
 use crate::lane::{Lane, Priority, Waiter, waiter_of};
-use crate::{AMENDMENTS_VERSION, CHUNKS_VERSION, Limits, REPORT_INTERVAL};
+use crate::{CHUNKS_VERSION, DELTAS_VERSION, Limits, REPORT_INTERVAL};
 
 /// Each write stops adding small messages, and then chunks, once they have reached this size.
 const BATCH_BYTES: usize = 128 << 10;
@@ -24,7 +24,7 @@ const TURNS: u64 = 8;
 
 #[derive(Debug)]
 pub(super) struct Stream {
-    amendments: Option<AmendmentWriter>,
+    deltas: Option<DeltaWriter>,
     /// `None` if the protocol version has neither chunks nor acknowledgements.
     pub window: Option<Window>,
     /// Without chunks, the lane whose frame is partly written.
@@ -48,8 +48,7 @@ struct Encoded {
 impl Stream {
     pub fn new(version: u32, limits: &Limits) -> Self {
         Self {
-            amendments: (version >= AMENDMENTS_VERSION)
-                .then(|| AmendmentWriter::with_limit(limits.bases_bytes_max)),
+            deltas: (version >= DELTAS_VERSION).then(|| DeltaWriter::with_limit(limits.bases_bytes_max)),
             window: (version >= CHUNKS_VERSION).then(|| Window::new(limits.small_bytes_max)),
             open_frame: None,
             turn: 0,
@@ -158,14 +157,14 @@ impl Stream {
     /// after encoding.
     fn encode_first(&mut self, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> Option<Encoded> {
         let entry = &queue.lane(lane)[0];
-        let mut amendments = self.amendments.as_mut().filter(|_| AmendmentWriter::amends(&entry.message));
-        let is_amendment = amendments.is_some();
+        let mut deltas = self.deltas.as_mut().filter(|_| DeltaWriter::uses_delta(&entry.message));
+        let is_delta = deltas.is_some();
         let larger_lane = |bytes: u64| {
-            let needed = Lane::new(entry.priority, is_amendment, bytes, queue.limits.small_bytes_max);
+            let needed = Lane::new(entry.priority, is_delta, bytes, queue.limits.small_bytes_max);
             Some(needed).filter(|needed| needed.class() > lane.class())
         };
-        if let Some(amendments) = &mut amendments {
-            let plan = amendments.plan(&entry.message);
+        if let Some(deltas) = &mut deltas {
+            let plan = deltas.plan(&entry.message);
             let lane_of_base = plan.slots.iter().find_map(|slot| queue.lane_with_slot(*slot));
             if let Some(other) = lane_of_base.or_else(|| larger_lane(plan.bytes)) {
                 queue.move_first(lane, other);
@@ -179,7 +178,7 @@ impl Stream {
         let start = out.len();
         let is_chunked = lane != Lane::SMALL && self.window.is_some();
         let mut encoded = Encoded::default();
-        let mut encode = |out: &mut BytesMut| match &mut amendments {
+        let mut encode = |out: &mut BytesMut| match &mut deltas {
             Some(writer) => {
                 let is_busy = |slot| queue.lane_with_slot(slot).is_some();
                 encoded.slots = writer.put_message(out, &entry.message, is_busy);
@@ -195,11 +194,11 @@ impl Stream {
         };
         if bytes > MESSAGE_BYTES_MAX {
             // The receiver never gets the bases in this message.
-            if let Some(writer) = amendments {
+            if let Some(writer) = deltas {
                 writer.forget_bases();
             }
             queue.drop_first(lane, DropCause::TooLarge { bytes });
-        } else if let Some(other) = larger_lane(bytes as u64).filter(|_| !is_amendment && lane.class() == 0) {
+        } else if let Some(other) = larger_lane(bytes as u64).filter(|_| !is_delta && lane.class() == 0) {
             queue.move_first(lane, other);
         } else {
             return Some(encoded);

@@ -1,7 +1,7 @@
 use cartwheel_core::id::OpId;
 use cartwheel_core::internal::LinkMessage;
 use cartwheel_link::Priority::{Background, Foreground};
-use cartwheel_link::{AMENDMENTS_VERSION, CHUNKS_VERSION, Limits};
+use cartwheel_link::{CHUNKS_VERSION, DELTAS_VERSION, Limits};
 
 use crate::messages::{PING, Set, read, read_reply, write};
 use crate::path::{Path, ms};
@@ -103,7 +103,7 @@ fn a_peer_that_has_never_acknowledged_anything_is_not_reported_as_alive() {
 
 #[test]
 fn an_earlier_release_is_slow_and_not_dead_while_a_large_frame_moves() {
-    let mut path = Path::new(Limits::default(), AMENDMENTS_VERSION);
+    let mut path = Path::new(Limits::default(), DELTAS_VERSION);
     assert!(path.sender.is_stalled_if_suspected(path.now));
     path.sender.push(write(1, 10_000_000), Foreground);
     path.run(ms(2_200));

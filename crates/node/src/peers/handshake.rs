@@ -411,7 +411,7 @@ mod tests {
         let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
         let version =
             credentials("shop", "n1").call("n2", Intent::Messages, &mut reader, &mut Vec::new()).await;
-        assert!(version.is_ok_and(|version| version < cartwheel_link::AMENDMENTS_VERSION));
+        assert!(version.is_ok_and(|version| version < cartwheel_link::DELTAS_VERSION));
     }
 
     #[tokio::test]

@@ -1,6 +1,7 @@
 //! The report of a simulated run, and its comparison with the scenario's expectations.
 
 mod measurements;
+#[doc(hidden)]
 pub mod page;
 mod pairs;
 mod requests;
@@ -17,6 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::measurements::{Measurements, NodeLoad, Traffic};
 pub(crate) use self::pairs::Feature;
+#[doc(hidden)]
 pub use self::pairs::FeaturePairs;
 pub use self::requests::{Failures, Quantiles, Requests};
 pub(crate) use self::text::describe_copies;

@@ -3,7 +3,7 @@ use cartwheel_core::Key;
 use cartwheel_core::internal::{Change, Record, Update};
 use cartwheel_core::replica::UpdateError;
 use cartwheel_core::storage::StorageError;
-use cartwheel_wire::{encode_key, encode_record_amendment, is_amendment};
+use cartwheel_wire::{encode_key, encode_record_delta, is_delta};
 use indexmap::map::Entry;
 
 use crate::database::EngineError;
@@ -53,7 +53,7 @@ impl<'a> Batch<'a> {
         };
         if now != record.now {
             let encode =
-                |now| match record.before.as_ref().and_then(|before| encode_record_amendment(before, now)) {
+                |now| match record.before.as_ref().and_then(|before| encode_record_delta(before, now)) {
                     Some(delta) => Ok(delta.into()),
                     None => encode_or_log(key, &disk_key, now),
                 };
@@ -76,10 +76,7 @@ impl<'a> Batch<'a> {
 
     /// Returns whether the batch holds just a delta for `key`.
     pub fn has_delta(&self, key: &Key) -> bool {
-        self.records
-            .get(&encode_key(key))
-            .and_then(|record| record.encoded.as_deref())
-            .is_some_and(is_amendment)
+        self.records.get(&encode_key(key)).and_then(|record| record.encoded.as_deref()).is_some_and(is_delta)
     }
 
     pub fn record_bytes(&self) -> u64 {
@@ -99,7 +96,7 @@ impl<'a> Batch<'a> {
 
 fn bytes(RecordChange { before, encoded, .. }: &RecordChange) -> u64 {
     match encoded {
-        Some(encoded) if !is_amendment(encoded) => encoded.len() as u64,
+        Some(encoded) if !is_delta(encoded) => encoded.len() as u64,
         // The commit may have to write the full record instead of the delta.
         _ => before.as_ref().map_or(0, |record| record.siblings.value_bytes()),
     }

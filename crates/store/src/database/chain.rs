@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cartwheel_core::internal::Record;
-use cartwheel_wire::decode_amended_record;
+use cartwheel_wire::decode_record_with_delta;
 
 use super::Slice;
 use crate::record::{Damage, decode_with_checksum, encode_with_checksum};
@@ -89,7 +89,7 @@ impl Chain {
     pub fn decode(&self) -> Result<Record, Damage> {
         let deltas = lock(&self.pieces.deltas)[..self.deltas].to_vec();
         let full = decode_with_checksum(&self.pieces.key, &self.pieces.full.clone().into())?;
-        let apply = |record, delta: Slice| decode_amended_record(&record, &delta.into());
+        let apply = |record, delta: Slice| decode_record_with_delta(&record, &delta.into());
         Ok(deltas.into_iter().try_fold(full, apply)?)
     }
 }

@@ -1,5 +1,5 @@
-mod amendments;
 mod arbitrary;
+mod deltas;
 mod evolution;
 mod golden;
 mod invalid_bytes;

@@ -9,7 +9,7 @@ use cartwheel_check::ViolationKind;
 use cartwheel_core::internal::{Message, QueuedValues};
 use cartwheel_core::version::Siblings;
 use cartwheel_link::{Limits, Priority};
-use cartwheel_wire::{AmendmentWriter, encode_message};
+use cartwheel_wire::{DeltaWriter, encode_message};
 
 use super::findings::found;
 use super::{Findings, Promise, seconds};
@@ -56,7 +56,7 @@ impl LinkOracle {
             return None;
         }
         // A delta of a large set may or may not count as small.
-        let is_delta = AmendmentWriter::amends(message);
+        let is_delta = DeltaWriter::uses_delta(message);
         let bytes = if is_delta { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
         if bytes > self.limits.small_bytes_max {
             return None;
@@ -65,7 +65,7 @@ impl LinkOracle {
         self.free_ns = due_ns + self.time_ns(bytes + OVERHEAD_BYTES);
         self.on_latency(self.free_ns - now_ns);
         // The link uses the size that counts towards a data type's limits, which can exceed its encoded size.
-        let value_bytes = AmendmentWriter::state_of(message).map_or(0, Siblings::value_bytes);
+        let value_bytes = DeltaWriter::state_of(message).map_or(0, Siblings::value_bytes);
         let is_small = !is_delta && value_bytes <= self.limits.small_bytes_max;
         is_small.then_some(Turn { queued_ns: now_ns, due_ns })
     }
@@ -114,7 +114,7 @@ impl LinkOracle {
         let mut largest = 0;
         for message in queued {
             let before = values.bytes();
-            match AmendmentWriter::state_of(message) {
+            match DeltaWriter::state_of(message) {
                 Some(state) => values.add_state(state),
                 None => values.add_bytes(encode_message(message).len() as u64),
             };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::BytesMut;
 use cartwheel_core::internal::Message;
-use cartwheel_wire::{AmendmentReader, AmendmentWriter};
+use cartwheel_wire::{DeltaReader, DeltaWriter};
 
 use crate::node_index::NodeIndex;
 
@@ -20,8 +20,8 @@ pub(crate) struct Connections(BTreeMap<NodeIndex, Connection>);
 struct Connection {
     /// The start counts of both ends. A restart of either creates a new connection.
     starts: [u32; 2],
-    writer: AmendmentWriter,
-    reader: AmendmentReader,
+    writer: DeltaWriter,
+    reader: DeltaReader,
 }
 
 impl Connections {
@@ -29,8 +29,8 @@ impl Connections {
     pub fn carry(&mut self, from: NodeIndex, starts: [u32; 2], message: &mut Message) {
         let open = || Connection {
             starts,
-            writer: AmendmentWriter::with_limit(BASES_BYTES_MAX),
-            reader: AmendmentReader::default(),
+            writer: DeltaWriter::with_limit(BASES_BYTES_MAX),
+            reader: DeltaReader::default(),
         };
         let connection = self.0.entry(from).or_insert_with(open);
         if connection.starts != starts {

@@ -5,11 +5,11 @@
 //! that was applied before it started. Later updates wait for the next sync, as in the committer of a real
 //! node. After a crash, the disk contains whatever the production journal recovers from its [`Log`].
 
-mod amendments;
 mod batches;
 #[cfg(test)]
 mod contract;
 mod damage;
+mod deltas;
 mod log;
 mod requests;
 
@@ -29,8 +29,8 @@ use cartwheel_core::{Boot, Key};
 use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 
-use self::amendments::{drop_deltas_without_base, has_delta_encoding};
 use self::damage::{Gaps, Removals, is_removal};
+use self::deltas::{drop_deltas_without_base, has_delta_encoding};
 use self::log::{Log, LoggedUpdate};
 pub use self::requests::Limits;
 use crate::scenario::DiskSpec;

@@ -8,7 +8,7 @@ use cartwheel_core::internal::{
     Event as CoreEvent, Input, Message, Node, Outbox, Output, StorageCompletion, StorageOp, StorageRequest,
 };
 use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
-use cartwheel_wire::AmendmentWriter;
+use cartwheel_wire::DeltaWriter;
 
 use crate::explanation::report::{Feature, Traffic};
 use crate::internal::{Counter, State, Trigger};
@@ -97,7 +97,7 @@ impl Simulator<'_> {
 
     #[inline(always)]
     pub fn deliver(&mut self, (from, to): (NodeIndex, NodeIndex), traffic: Traffic, mut message: Message) {
-        if AmendmentWriter::amends(&message) && self.nodes.links.is_none() {
+        if DeltaWriter::uses_delta(&message) && self.nodes.links.is_none() {
             let starts = [from, to].map(|node| self.nodes[node].starts);
             self.nodes[to].connections.carry(from, starts, &mut message);
         }

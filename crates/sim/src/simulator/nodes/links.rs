@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use cartwheel_core::internal::Message;
 use cartwheel_core::time::Instant;
 use cartwheel_link::{
-    AMENDMENTS_VERSION, BACKOFF_MAX, CHUNKS_VERSION, CONNECT_TIMEOUT, DropCause, Event as LinkEvent,
+    BACKOFF_MAX, CHUNKS_VERSION, CONNECT_TIMEOUT, DELTAS_VERSION, DropCause, Event as LinkEvent,
     HANDSHAKE_TIMEOUT, Limits, LinkError, MessageId, Priority, Receiver, Sender,
 };
 
@@ -85,7 +85,7 @@ impl Links {
         limits.charges_whole_values = scenario.bug() == Some(PlantedBug::DeltasFillQueue);
         scenario.has_connections().then(|| Self {
             limits,
-            version: if blocks { promised.min(AMENDMENTS_VERSION) } else { promised },
+            version: if blocks { promised.min(DELTAS_VERSION) } else { promised },
             has_chunks: promised >= CHUNKS_VERSION,
             by_ends: BTreeMap::new(),
         })

@@ -26,10 +26,10 @@ pub mod data_type {
         Gset(crate::proto::ElementList),
     }
 }
-/// Each actor counts its own part of a counter.
+/// One actor's contribution to a counter.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Count {
-    /// This is the position of the actor in the clock.
+    /// The index of the actor in the clock.
     #[prost(uint32, tag = "1")]
     pub actor: u32,
     #[prost(uint64, tag = "2")]
@@ -42,14 +42,14 @@ pub struct Count {
     pub decrements_high: u64,
     #[prost(uint64, tag = "6")]
     pub decrements_low: u64,
-    /// These are the ids of the latest requests, oldest first.
+    /// The IDs of the latest requests, oldest first.
     #[prost(fixed64, repeated, tag = "7")]
     pub requests: ::prost::alloc::vec::Vec<u64>,
-    /// These requests added these amounts.
+    /// The amount that each of those requests added.
     #[prost(sint64, repeated, tag = "8")]
     pub amounts: ::prost::alloc::vec::Vec<i64>,
 }
-/// This is an element of a set, or a value of a register. The value of a register has exactly one dot.
+/// An element of a set, or a value of a register. A register value has exactly one dot.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Element {
     #[prost(bytes = "bytes", tag = "1")]
@@ -91,15 +91,15 @@ pub struct Dots {
 pub struct Hll {
     #[prost(uint32, tag = "1")]
     pub precision: u32,
-    /// Each register takes one byte. This is empty if `sparse` is used.
+    /// One byte per register. Empty if `sparse` is used.
     #[prost(bytes = "bytes", tag = "2")]
     pub dense: ::prost::bytes::Bytes,
-    /// These are the registers that are not 0, in ascending order, with three bytes for each: the position (low byte first) and
-    /// the value. This is empty if `dense` is used.
+    /// The nonzero registers in ascending order, three bytes each: the index (low byte first) and the value.
+    /// Empty if `dense` is used.
     #[prost(bytes = "bytes", tag = "3")]
     pub sparse: ::prost::bytes::Bytes,
 }
-/// The removals of a client wait until the replica has received everything that the client had read.
+/// A client's removals, deferred until the replica has received everything that the client had read.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemovalGroup {
     #[prost(message, optional, tag = "1")]
@@ -133,10 +133,10 @@ pub struct Field {
     #[prost(enumeration = "FieldKind", tag = "2")]
     pub kind: i32,
 }
-/// A client changes a data type with one operation.
+/// A client's operation on a data type.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Mutation {
-    /// If this is absent, a removal applies to everything that the coordinator finds.
+    /// If absent, a removal applies to everything that the coordinator finds.
     #[prost(message, optional, tag = "1")]
     pub context: ::core::option::Option<crate::proto::VersionVector>,
     #[prost(oneof = "mutation::Op", tags = "2, 3, 4, 5, 6")]
@@ -196,14 +196,14 @@ pub mod field_update {
         Register(::prost::bytes::Bytes),
         #[prost(message, tag = "4")]
         Map(super::MapOp),
-        /// `true` turns the flag on, and `false` turns it off.
+        /// `true` enables the flag, and `false` disables it.
         #[prost(bool, tag = "5")]
         Flag(bool),
         #[prost(message, tag = "6")]
         Set(super::SetOp),
     }
 }
-/// A mutation was not applied for this reason.
+/// Why a mutation was not applied.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Refusal {
     #[prost(oneof = "refusal::Kind", tags = "1, 2, 3, 4, 5")]
@@ -217,10 +217,10 @@ pub mod refusal {
         NoElement(::prost::bytes::Bytes),
         #[prost(message, tag = "2")]
         NoField(super::Field),
-        /// This is the maximum depth.
+        /// The maximum depth.
         #[prost(uint64, tag = "3")]
         TooDeep(u64),
-        /// This is the maximum number of deferred removals.
+        /// The maximum number of deferred removals.
         #[prost(uint64, tag = "4")]
         TooManyDeferred(u64),
         #[prost(message, tag = "5")]

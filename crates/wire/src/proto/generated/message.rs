@@ -22,7 +22,7 @@ pub mod envelope {
         Membership(super::Membership),
         #[prost(message, tag = "6")]
         Reap(super::Reap),
-        /// This is a failure-detection message, which the core has already encoded.
+        /// A failure detection message, already encoded by the core.
         #[prost(bytes, tag = "7")]
         Swim(::prost::bytes::Bytes),
         #[prost(message, tag = "8")]
@@ -33,7 +33,7 @@ pub mod envelope {
         Link(super::Link),
     }
 }
-/// A report about the link between two nodes. Only peers with version 3 of the protocol get it.
+/// A report about the link between two nodes. Sent only to peers that support protocol version 3.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Link {
     #[prost(oneof = "link::Body", tags = "1, 2, 3")]
@@ -53,11 +53,12 @@ pub mod link {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InTransit {
-    /// The operations of the receiver that wait for large messages.
+    /// The receiver's operations that are waiting for large messages.
     #[prost(fixed64, repeated, tag = "1")]
     pub ops: ::prost::alloc::vec::Vec<u64>,
 }
-/// A node asks whether it has missed a write. The grant has the `op` of the request.
+/// A node's request for confirmation that it has not missed a write, or the grant, which has the request's
+/// `op`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Lease {
     #[prost(fixed64, tag = "1")]
@@ -75,7 +76,7 @@ pub mod lease {
         Grant(()),
     }
 }
-/// A coordinator reads from a replica or writes to it. The reply has the `op` of the request.
+/// A coordinator's read from or write to a replica, or the reply, which has the request's `op`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Replica {
     #[prost(fixed64, tag = "1")]
@@ -97,7 +98,7 @@ pub mod replica {
         WriteReply(super::WriteReply),
         #[prost(message, tag = "6")]
         Confirm(super::NamedKey),
-        /// This is the digest of the sender's versions. Earlier releases never get this, because they never set
+        /// The digest of the sender's versions. Earlier releases never receive this, because they never set
         /// `digest_reply_bytes_min`.
         #[prost(message, tag = "7")]
         DigestReply(super::Digest),
@@ -112,7 +113,7 @@ pub struct Read {
     pub bucket: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "3")]
     pub key: ::prost::bytes::Bytes,
-    /// If this is set, the receiver may reply with a digest. Earlier releases ignore it, and reply with their versions.
+    /// If set, the receiver may reply with a digest. Earlier releases ignore this and reply with their versions.
     #[prost(uint64, optional, tag = "4")]
     pub digest_reply_bytes_min: ::core::option::Option<u64>,
 }
@@ -138,17 +139,17 @@ pub mod read_reply {
         Error(i32),
     }
 }
-/// The receiver merges the complete state of a key into its own.
+/// The complete state of a key, which the receiver merges into its own.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Write {
     #[prost(message, optional, tag = "1")]
     pub key: ::core::option::Option<Key>,
     #[prost(message, optional, tag = "2")]
     pub siblings: ::core::option::Option<crate::proto::VersionList>,
-    /// If the receiver is a fallback, it stores a hint for this home.
+    /// If the receiver is a fallback, the primary replica for which it stores a hint.
     #[prost(fixed64, optional, tag = "3")]
     pub hint: ::core::option::Option<u64>,
-    /// The receiver refuses the write if its own fence is higher.
+    /// The receiver rejects the write if its own fence is higher.
     #[prost(uint64, tag = "4")]
     pub fence: u64,
 }
@@ -161,17 +162,17 @@ pub struct WriteReply {
 pub mod write_reply {
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Result {
-        /// The sender holds the state durably. The mark of its store is empty if it is not known.
+        /// The sender holds the state durably. The mark of its store is empty if unknown.
         #[prost(message, tag = "1")]
         Held(super::StoreMark),
         #[prost(enumeration = "super::ReplicaError", tag = "2")]
         Error(i32),
-        /// The write was refused because it was sent before this fence.
+        /// The write was rejected because it predates this fence.
         #[prost(uint64, tag = "3")]
         Fenced(u64),
     }
 }
-/// A node pings the peers that it suspects.
+/// A ping to a suspected peer, or the reply.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Liveness {
     #[prost(oneof = "liveness::Body", tags = "1, 2")]
@@ -187,8 +188,8 @@ pub mod liveness {
         Pong(()),
     }
 }
-/// Two homes compare their Merkle trees of a partition. `differ` answers `compare`, and `keys_differ` answers
-/// `keys`.
+/// A step in which two primary replicas compare their Merkle trees of a partition. `differ` answers `compare`,
+/// and `keys_differ` answers `keys`.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AntiEntropy {
     #[prost(fixed64, tag = "1")]
@@ -233,7 +234,7 @@ pub struct HashedNode {
     #[prost(fixed64, tag = "3")]
     pub hash_low: u64,
 }
-/// The sender lists all keys that it holds in these leaves.
+/// All keys that the sender holds in these leaves.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyComparison {
     #[prost(uint32, tag = "1")]
@@ -243,7 +244,7 @@ pub struct KeyComparison {
     #[prost(message, optional, tag = "3")]
     pub keys: ::core::option::Option<crate::proto::NamedKeyList>,
 }
-/// The digest identifies one state of the key.
+/// A key, and the digest of one of its states.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NamedKey {
     #[prost(message, optional, tag = "1")]
@@ -267,7 +268,7 @@ pub mod membership {
         Digest(super::ClusterDigest),
         #[prost(message, tag = "2")]
         State(super::ClusterState),
-        /// Peers never send this message. A node passes it to its own core, and recordings contain it.
+        /// Never sent between peers. A node passes it to its own core, so it appears in recordings.
         #[prost(message, tag = "3")]
         Occupied(super::BootConflict),
     }
@@ -282,14 +283,13 @@ pub struct ClusterDigest {
     pub ready: bool,
     #[prost(bool, tag = "4")]
     pub whole: bool,
-    /// This is the mark of the sender's store, if it is known.
+    /// The mark of the sender's store, if known.
     #[prost(message, optional, tag = "5")]
     pub mine: ::core::option::Option<StoreMark>,
     #[prost(message, optional, tag = "6")]
     pub yours: ::core::option::Option<StoreMark>,
 }
-/// A mark counts the commits that a store held during one of its boots. Boots are counted from 1; 0 means that nothing
-/// is known.
+/// The number of commits that a store held during one of its boots. Boots count from 1; 0 means unknown.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StoreMark {
     #[prost(fixed64, tag = "1")]
@@ -299,7 +299,7 @@ pub struct StoreMark {
     #[prost(uint64, tag = "3")]
     pub commits: u64,
 }
-/// A peer accepts another boot of this node.
+/// A peer has accepted a different boot of this node.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BootConflict {
     #[prost(fixed64, tag = "1")]
@@ -311,16 +311,17 @@ pub struct BootConflict {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ClusterState {
-    /// This is an encoded `Cluster`. Its length is checked before it is decoded.
+    /// An encoded `Cluster`, whose length is checked before it is decoded.
     #[prost(bytes = "bytes", tag = "1")]
     pub cluster: ::prost::bytes::Bytes,
     #[prost(bool, tag = "2")]
     pub ready: bool,
 }
-/// The first home of deleted keys asks all members. If all agree, it tells them to drop the tombstones.
+/// The first primary replica of deleted keys asks all members whether to reap them. If all agree, it tells
+/// them to drop the tombstones.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Reap {
-    /// This is 0 if the sender expects no reply.
+    /// 0 if the sender expects no reply.
     #[prost(fixed64, tag = "1")]
     pub op: u64,
     #[prost(uint64, tag = "5")]

@@ -17,7 +17,7 @@ pub struct Config {
     pub shares: ::prost::alloc::vec::Vec<NodeShare>,
     #[prost(uint32, tag = "7")]
     pub n: u32,
-    /// This is a quorum, encoded as Riak's number. The same applies to `w`.
+    /// A quorum, encoded as in Riak. The same applies to `w`.
     #[prost(uint32, tag = "8")]
     pub r: u32,
     #[prost(uint32, tag = "9")]
@@ -72,8 +72,7 @@ pub struct Config {
     pub request_memory_max: u32,
     #[prost(uint64, optional, tag = "34")]
     pub siblings_bytes_max: ::core::option::Option<u64>,
-    /// Each bit turns a repair mechanism off: 1 is anti-entropy, 2 is read repair, and 4 is
-    /// hints.
+    /// A bit mask of disabled repair mechanisms: 1 is anti-entropy, 2 is read repair, and 4 is hinted handoff.
     #[prost(uint32, tag = "35")]
     pub repairs_off: u32,
     #[prost(uint64, optional, tag = "36")]
@@ -82,7 +81,7 @@ pub struct Config {
     pub background_pause_factor: u32,
     #[prost(uint64, optional, tag = "40")]
     pub data_type_bytes_max: ::core::option::Option<u64>,
-    /// Gets are hedged after this time. With 0, the time follows the latencies.
+    /// The delay before a get is hedged. If 0, it adapts to the observed latencies.
     #[prost(uint64, optional, tag = "41")]
     pub hedge_after: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "45")]
@@ -107,7 +106,7 @@ pub struct NodeShare {
     #[prost(message, optional, tag = "2")]
     pub share: ::core::option::Option<Share>,
 }
-/// The driver tells the core what it has found in the store.
+/// What the driver found in the store.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Boot {
     #[prost(fixed64, tag = "1")]
@@ -120,7 +119,7 @@ pub struct Boot {
     pub hints: ::prost::alloc::vec::Vec<HintTotal>,
     #[prost(message, optional, tag = "5")]
     pub cluster: ::core::option::Option<Cluster>,
-    /// The seed has 32 bytes.
+    /// 32 bytes.
     #[prost(bytes = "bytes", tag = "6")]
     pub seed: ::prost::bytes::Bytes,
 }

@@ -3,15 +3,15 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use cartwheel_core::internal::Record;
-use cartwheel_wire::{decode_amended_record, encode_record_amendment};
+use cartwheel_wire::{decode_record_with_delta, encode_record_delta};
 
 use super::log::LoggedUpdate;
 
 /// Returns whether `after` can be encoded as a delta against `before`, and asserts that the delta decodes
 /// correctly.
 pub fn has_delta_encoding(before: &Record, after: &Record) -> bool {
-    let Some(delta) = encode_record_amendment(before, after) else { return false };
-    let read = decode_amended_record(before, &delta.into());
+    let Some(delta) = encode_record_delta(before, after) else { return false };
+    let read = decode_record_with_delta(before, &delta.into());
     assert!(read.is_ok_and(|read| read == *after), "delta encoding changed a record");
     true
 }

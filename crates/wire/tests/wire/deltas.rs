@@ -11,8 +11,8 @@ use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Value, Version};
 use cartwheel_wire::{
-    AmendmentReader, AmendmentWriter, DecodeError, decode_amended_record, decode_message, decode_record,
-    encode_record, encode_record_amendment,
+    DecodeError, DeltaReader, DeltaWriter, decode_message, decode_record, decode_record_with_delta,
+    encode_record, encode_record_delta,
 };
 
 const SMALL_BYTES: usize = 500;
@@ -52,15 +52,15 @@ fn message(record: &Record) -> Message {
     Message::Replica(ReplicaMessage::Write { op: OpId(1), key, siblings, owed: None, fence: 0 })
 }
 
-fn encode(writer: &mut AmendmentWriter, record: &Record) -> Bytes {
+fn encode(writer: &mut DeltaWriter, record: &Record) -> Bytes {
     let mut bytes = BytesMut::new();
     writer.put_message(&mut bytes, &message(record), |_| false);
     bytes.freeze()
 }
 
 /// Sends the records over one connection, and returns whether each message was small.
-fn send(mut writer: AmendmentWriter, records: &[&Record]) -> Vec<bool> {
-    let mut reader = AmendmentReader::default();
+fn send(mut writer: DeltaWriter, records: &[&Record]) -> Vec<bool> {
+    let mut reader = DeltaReader::default();
     let send = |record: &&Record| {
         let bytes = encode(&mut writer, record);
         assert!(reader.decode_message(bytes.clone()) == Ok(message(record)));
@@ -76,21 +76,21 @@ fn a_connection_carries_a_large_value_in_full_only_once() {
         [2, 3].map(|node| with_elements(&first, node, 1_000 * node as u32..1_000 * node as u32 + 1));
     let both =
         Record { siblings: left.siblings.merge(&right.siblings, Policy::KeepSiblings), ..left.clone() };
-    let sent = send(AmendmentWriter::default(), &[&first, &large_set(9), &left, &right, &first, &both]);
+    let sent = send(DeltaWriter::default(), &[&first, &large_set(9), &left, &right, &first, &both]);
     assert_eq!(sent[..5], [false, false, true, true, true]);
-    assert!(encode_record_amendment(&left, &both).is_some_and(|bytes| bytes.len() < 2 * SMALL_BYTES));
+    assert!(encode_record_delta(&left, &both).is_some_and(|bytes| bytes.len() < 2 * SMALL_BYTES));
 }
 
 #[test]
 fn a_value_whose_base_was_evicted_is_sent_in_full() {
     let [a, b] = [1, 2].map(large_set);
-    assert_eq!(send(AmendmentWriter::with_limit(0), &[&a, &a, &b, &a]), [false, true, false, false]);
+    assert_eq!(send(DeltaWriter::with_limit(0), &[&a, &a, &b, &a]), [false, true, false, false]);
 }
 
 #[test]
 fn a_reader_refuses_a_delta_against_another_base() {
-    let mut writer = AmendmentWriter::default();
-    let mut reader = AmendmentReader::default();
+    let mut writer = DeltaWriter::default();
+    let mut reader = DeltaReader::default();
     let first = large_set(1);
     let second = with_elements(&first, 1, 1_000..1_001);
     let third = with_elements(&second, 1, 1_001..1_002);
@@ -98,13 +98,13 @@ fn a_reader_refuses_a_delta_against_another_base() {
     assert_eq!(reader.decode_message(last.clone()), Err(DecodeError::NoBase));
     reader.decode_message(full).expect("a full value");
     assert_eq!(reader.decode_message(last), Err(DecodeError::NoBase));
-    let delta = encode_record_amendment(&second, &third).expect("a delta").into();
-    assert_eq!(decode_amended_record(&first, &delta), Err(DecodeError::NoBase));
+    let delta = encode_record_delta(&second, &third).expect("a delta").into();
+    assert_eq!(decode_record_with_delta(&first, &delta), Err(DecodeError::NoBase));
 }
 
 #[test]
 fn the_readers_of_earlier_releases_refuse_a_delta() {
-    let delta = encode(&mut AmendmentWriter::default(), &large_set(1));
+    let delta = encode(&mut DeltaWriter::default(), &large_set(1));
     assert!(decode_message(delta.clone()).is_err() && decode_record(delta).is_err());
 }
 
@@ -112,11 +112,11 @@ fn the_readers_of_earlier_releases_refuse_a_delta() {
 fn a_flipped_bit_never_gives_other_elements() {
     let before = large_set(1);
     let now = with_elements(&before, 1, 1_000..1_002);
-    let delta = encode_record_amendment(&before, &now).expect("a delta");
+    let delta = encode_record_delta(&before, &now).expect("a delta");
     for bit in 0..delta.len() * 8 {
         let mut flipped = delta.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
-        let Ok(read) = decode_amended_record(&before, &flipped.into()) else { continue };
+        let Ok(read) = decode_record_with_delta(&before, &flipped.into()) else { continue };
         let expected = &now.siblings.versions()[0].value;
         assert!(!read.siblings.is_found() || read.siblings.versions()[0].value == *expected, "bit {bit}");
     }
@@ -134,7 +134,7 @@ fn the_format_does_not_change() {
     );
     let before = decode_record(encode_record(&large_set(1)).expect("small").into()).expect("valid");
     let now = with_elements(&before, 1, 1_000..1_001);
-    let delta = encode_record_amendment(&before, &now).expect("a delta");
+    let delta = encode_record_delta(&before, &now).expect("a delta");
     assert_eq!(delta.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), GOLDEN);
-    assert!(decode_amended_record(&before, &delta.into()) == Ok(now));
+    assert!(decode_record_with_delta(&before, &delta.into()) == Ok(now));
 }

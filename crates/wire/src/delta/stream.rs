@@ -13,7 +13,7 @@ use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::{Actor, Dot, Siblings};
 
 use super::{
-    decode_delta, decode_value, encode_difference, has_large_value, is_amendment, large_values, put_delta,
+    decode_delta, decode_value, encode_difference, has_large_value, is_delta, large_values, put_delta,
     with_large_values, without_large_values,
 };
 use crate::error::DecodeError;
@@ -51,7 +51,7 @@ macro_rules! input_with {
 }
 
 #[derive(Clone, Debug)]
-pub struct AmendmentWriter {
+pub struct DeltaWriter {
     /// An actor belongs to one key and is never removed from a clock, so any actor in a value's clock
     /// identifies its slot.
     slots: LargeCache<Actor, (u64, Arc<DataType>)>,
@@ -60,22 +60,22 @@ pub struct AmendmentWriter {
     evicted: Vec<u64>,
 }
 
-/// The result of [`AmendmentWriter::plan`].
+/// The result of [`DeltaWriter::plan`].
 #[derive(Clone, Debug, Default)]
-pub struct AmendmentPlan {
+pub struct DeltaPlan {
     /// The estimated size of the full values and deltas.
     pub bytes: u64,
     /// The slots that hold the bases of the deltas.
     pub slots: Vec<u64>,
 }
 
-impl Default for AmendmentWriter {
+impl Default for DeltaWriter {
     fn default() -> Self {
         Self::with_limit(BASES_BYTES_MAX)
     }
 }
 
-impl AmendmentWriter {
+impl DeltaWriter {
     /// `bytes_max` must not exceed [`BASES_BYTES_MAX`].
     pub fn with_limit(bytes_max: u64) -> Self {
         Self { slots: LargeCache::new(bytes_max), next_slot: 0, evicted: Vec::new() }
@@ -98,13 +98,13 @@ impl AmendmentWriter {
     }
 
     /// Returns whether [`put_message`](Self::put_message) would delta-encode `message`.
-    pub fn amends(message: &Message) -> bool {
+    pub fn uses_delta(message: &Message) -> bool {
         matches!(message, message_with!(state) if has_large_value(state))
     }
 
     /// Returns what the large values of `message` would cost if it were written now.
-    pub fn plan(&mut self, message: &Message) -> AmendmentPlan {
-        let mut plan = AmendmentPlan::default();
+    pub fn plan(&mut self, message: &Message) -> DeltaPlan {
+        let mut plan = DeltaPlan::default();
         let message_with!(state) = message else { return plan };
         plan.bytes = state.value_bytes();
         for (dot, value) in large_values(state) {
@@ -132,7 +132,7 @@ impl AmendmentWriter {
         message: &Message,
         is_busy: impl Fn(u64) -> bool,
     ) -> Vec<u64> {
-        if !Self::amends(message) {
+        if !Self::uses_delta(message) {
             put_message(out, message);
             return Vec::new();
         }
@@ -193,18 +193,18 @@ impl AmendmentWriter {
 }
 
 #[derive(Clone, Debug)]
-pub struct AmendmentReader {
+pub struct DeltaReader {
     slots: LargeCache<u64, Arc<DataType>>,
 }
 
-impl Default for AmendmentReader {
+impl Default for DeltaReader {
     /// The writer normally frees the slots. This limit only matters if the reader has missed that.
     fn default() -> Self {
         Self { slots: LargeCache::new(2 * BASES_BYTES_MAX) }
     }
 }
 
-impl AmendmentReader {
+impl DeltaReader {
     /// Reads a message with or without large values.
     ///
     /// # Errors
@@ -212,7 +212,7 @@ impl AmendmentReader {
     /// After [`DecodeError::NoBase`], the two ends disagree about their slots, and the stream must be
     /// restarted. Other errors affect only this message.
     pub fn decode_message(&mut self, bytes: Bytes) -> Result<Message, DecodeError> {
-        if !is_amendment(&bytes) {
+        if !is_delta(&bytes) {
             return decode_message(bytes);
         }
         let (rest, values) = self.decode(&bytes)?;
@@ -223,7 +223,7 @@ impl AmendmentReader {
     }
 
     pub fn decode_input(&mut self, bytes: Bytes) -> Result<Input, DecodeError> {
-        if !is_amendment(&bytes) {
+        if !is_delta(&bytes) {
             return decode_input(bytes);
         }
         let (rest, values) = self.decode(&bytes)?;

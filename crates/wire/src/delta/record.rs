@@ -16,7 +16,7 @@ use crate::record::{check_clock_and_deferred, decode_record, encode_record};
 /// Encodes `now` as a delta against `before`. Returns `None` if it must be encoded in full, because it has
 /// little in common with `before` or might exceed a limit. A record that has a delta can therefore always be
 /// encoded in full later.
-pub fn encode_record_amendment(before: &Record, now: &Record) -> Option<Vec<u8>> {
+pub fn encode_record_delta(before: &Record, now: &Record) -> Option<Vec<u8>> {
     if !has_large_value(&now.siblings) || !has_large_value(&before.siblings) {
         return None;
     }
@@ -45,7 +45,7 @@ pub fn encode_record_amendment(before: &Record, now: &Record) -> Option<Vec<u8>>
     Some(bytes)
 }
 
-pub fn decode_amended_record(before: &Record, delta: &Bytes) -> Result<Record, DecodeError> {
+pub fn decode_record_with_delta(before: &Record, delta: &Bytes) -> Result<Record, DecodeError> {
     let (rest, values) = decode_delta(delta)?;
     let bases = || large_values(&before.siblings).map(|(_, base)| base);
     let values: Vec<_> =

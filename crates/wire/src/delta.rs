@@ -1,6 +1,5 @@
 //! *Deltas*: messages, inputs and records whose large sets and maps are encoded as [differences](Difference)
-//! from values that the reader already has. A reader gets exactly what the writer had, or an error. The
-//! protobuf schema and some type names call a delta an "amendment".
+//! from values that the reader already has. A reader gets exactly what the writer had, or an error.
 
 mod record;
 mod stream;
@@ -12,8 +11,8 @@ use cartwheel_core::datatype::{DataType, Difference};
 use cartwheel_core::version::{Dot, Siblings, Value, Version};
 use prost::Message as _;
 
-pub use self::record::{decode_amended_record, encode_record_amendment};
-pub use self::stream::{AmendmentPlan, AmendmentReader, AmendmentWriter, BASES_BYTES_MAX};
+pub use self::record::{decode_record_with_delta, encode_record_delta};
+pub use self::stream::{BASES_BYTES_MAX, DeltaPlan, DeltaReader, DeltaWriter};
 use crate::convert::{checked_items, choice, present, required};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::{DEFERRED_REMOVALS_MAX, MESSAGE_BYTES_MAX};
@@ -22,7 +21,7 @@ use crate::proto::{self, large_value};
 /// The first byte of a delta. No protobuf message or stored record starts with it.
 const MARK: u8 = 0;
 
-pub fn is_amendment(bytes: &[u8]) -> bool {
+pub fn is_delta(bytes: &[u8]) -> bool {
     bytes.first() == Some(&MARK)
 }
 
@@ -82,11 +81,11 @@ fn decode_value<'a>(
 
 fn put_delta(out: &mut impl BufMut, rest: Bytes, values: Vec<proto::LargeValue>) {
     out.put_u8(MARK);
-    proto::Amendment { rest, values: Some(values.into_iter().collect()) }.encode_raw(out);
+    proto::Delta { rest, values: Some(values.into_iter().collect()) }.encode_raw(out);
 }
 
 fn decode_delta(bytes: &Bytes) -> Result<(Bytes, Vec<proto::LargeValue>), DecodeError> {
     check_limit("bytes of a message", bytes.len(), MESSAGE_BYTES_MAX)?;
-    let proto::Amendment { rest, values } = proto::Amendment::decode(bytes.slice(bytes.len().min(1)..))?;
-    Ok((rest, checked_items("large values", present("amendment.values", values)?)?))
+    let proto::Delta { rest, values } = proto::Delta::decode(bytes.slice(bytes.len().min(1)..))?;
+    Ok((rest, checked_items("large values", present("delta.values", values)?)?))
 }
