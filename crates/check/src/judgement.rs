@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::violation::Violation;
 
-/// One of the guarantees in the README. `Display` prints the name used in scenario files, such as `StaysDeleted`.
+/// One of the guarantees in the README. `Display` prints the name used in scenario files, such as
+/// `StaysDeleted`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Guarantee {
     /// Every acknowledged write survives, or is superseded by a write whose client had seen it.
@@ -323,7 +324,8 @@ impl Judgement {
         other.violations.iter().cloned().for_each(|violation| self.note(violation));
     }
 
-    /// Stores `violation`, unless its check already has [`Ruling::EXAMPLES_MAX`] of them. Does not change any verdict.
+    /// Stores `violation`, unless its check already has [`Ruling::EXAMPLES_MAX`] of them. Does not change any
+    /// verdict.
     pub fn note(&mut self, violation: Violation) {
         if self.violations_of(&violation.check).count() < Ruling::EXAMPLES_MAX {
             self.violations.push(violation);

@@ -36,7 +36,9 @@
 //! # }
 //! ```
 //!
-//! Start with a [`Client`]. It keeps connections to all the given nodes, spreads requests over them, and fails over if one goes down. A [`Bucket`] creates requests. Each request is a builder with setters such as `.r(2)` or `.timeout(..)`; `await` it to send it.
+//! Start with a [`Client`]. It keeps connections to all the given nodes, spreads requests over them, and
+//! fails over if one goes down. A [`Bucket`] creates requests. Each request is a builder with setters such as
+//! `.r(2)` or `.timeout(..)`; `await` it to send it.
 //!
 //! - [`Counter`], [`Set`], [`Map`], [`GSet`] and [`Hll`] are handles for data types.
 //! - [`Query`] and [`Listing`] find keys.
@@ -50,7 +52,10 @@
 //!
 //! # Errors and retries
 //!
-//! The client retries failed requests with backoff, making up to [`Builder::attempts`] attempts within [`Builder::timeout`]. Each write carries a [`RequestId`] that stays the same across attempts, so a node that has already applied the write does not apply it again. [`Error::fate`] reports whether a failed write may have been applied. For details and limitations, see `docs/use/client.md`.
+//! The client retries failed requests with backoff, making up to [`Builder::attempts`] attempts within
+//! [`Builder::timeout`]. Each write carries a [`RequestId`] that stays the same across attempts, so a node
+//! that has already applied the write does not apply it again. [`Error::fate`] reports whether a failed write
+//! may have been applied. For details and limitations, see `docs/use/client.md`.
 
 #![warn(missing_docs)]
 

@@ -4,7 +4,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use cartwheel_core::internal::{LinkMessage, Message};
 use cartwheel_core::time::Instant;
 use cartwheel_wire::limits::MESSAGE_BYTES_MAX;
-use cartwheel_wire::{AmendmentReader, DecodeError, is_amendment};
+use cartwheel_wire::{DecodeError, DeltaReader, is_delta};
 
 use crate::frame::{self, FrameError, Kind};
 use crate::lane::{Lane, Priority};
@@ -21,7 +21,7 @@ const UNFINISHED_BYTES_MAX: usize = 2 * MESSAGE_BYTES_MAX;
 pub struct Receiver {
     buffer: BytesMut,
     unfinished: [Option<Unfinished>; Lane::COUNT],
-    amendments: AmendmentReader,
+    deltas: DeltaReader,
     /// The number of chunks and probes received.
     received: u64,
     acknowledged: u64,
@@ -43,7 +43,8 @@ pub struct Received {
     pub message: Result<Message, DecodeError>,
     /// The regular encoding of the message, or `None` if it arrived as a delta.
     pub encoding: Option<Bytes>,
-    /// The priority at the sender, for [`Sender::on_background_request`](crate::Sender::on_background_request).
+    /// The priority at the sender, for
+    /// [`Sender::on_background_request`](crate::Sender::on_background_request).
     pub priority: Priority,
 }
 
@@ -92,7 +93,8 @@ impl Receiver {
         }
     }
 
-    /// Returns a report for the core if a frame is slow to arrive. Call this after each read, once all messages have been taken.
+    /// Returns a report for the core if a frame is slow to arrive. Call this after each read, once all
+    /// messages have been taken.
     ///
     /// A sender on an older protocol version cannot interrupt a large frame to signal that it is alive.
     pub fn report(&mut self, now: Instant) -> Option<Message> {
@@ -134,8 +136,8 @@ impl Receiver {
     }
 
     fn decode(&mut self, bytes: Bytes, priority: Priority) -> Result<Received, LinkError> {
-        let encoding = (!is_amendment(&bytes)).then(|| bytes.clone());
-        match self.amendments.decode_message(bytes) {
+        let encoding = (!is_delta(&bytes)).then(|| bytes.clone());
+        match self.deltas.decode_message(bytes) {
             Err(error @ DecodeError::NoBase) => Err(LinkError::NoBase(error)),
             message => Ok(Received { message, encoding, priority }),
         }

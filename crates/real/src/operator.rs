@@ -1,4 +1,4 @@
-//! Changes the members of the cluster with the same command that people use, and repeats it until it succeeds.
+//! Membership changes, made with the same commands that an operator uses and retried until they succeed.
 
 use std::process::{Output, Stdio};
 
@@ -49,7 +49,8 @@ impl Operator {
             Ok(()) => drop(self.pending.remove(0)),
             Err(why) => {
                 self.last_error = why;
-                // Discard the staged change that cannot be committed, so that it does not block the next attempt.
+                // Discard the staged change that cannot be committed, so that it does not block the next
+                // attempt.
                 _ = cartwheel(test_cluster, &["clear"], &url).await;
             }
         }

@@ -15,9 +15,9 @@ pub enum IndexEntryError {
     Value { field: Vec<u8>, value: Vec<u8> },
 }
 
-/// Normalizes the index entries of a write: the names are in lower case, integers have no superfluous characters, and the
-/// entries are sorted and unique. Clients often read an object, add entries and write it again. If equal entries were not
-/// combined, their number would grow without limit.
+/// Normalizes the index entries of a write: the names are in lower case, integers have no superfluous
+/// characters, and the entries are sorted and unique. Clients often read an object, add entries and write it
+/// again. If equal entries were not combined, their number would grow without limit.
 ///
 /// Entries in Riak's own indexes `$key` and `$bucket` are allowed too.
 pub fn normalize<'a>(

@@ -10,6 +10,7 @@ pub(crate) mod faults;
 pub(crate) mod file;
 mod first_ring;
 mod further_keys;
+#[doc(hidden)]
 pub mod latency;
 mod leader;
 mod load;
@@ -30,34 +31,53 @@ mod write;
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
 pub use self::connections::FurtherNetworkKeys;
 pub use crate::compat::checks::{Counter, Promise};
+#[doc(hidden)]
 pub use crate::compat::faults::{DiskDamage, Fault, FaultKind, NemesisSpec, Stall, Trigger};
 #[doc(hidden)]
 pub use crate::compat::former_names::Deed;
-pub use crate::compat::scenario::{ExpectSpec, Scenario, ScenarioFile};
+#[doc(hidden)]
+pub use crate::compat::scenario::ExpectSpec;
+pub use crate::compat::scenario::{Scenario, ScenarioFile};
 
+#[doc(hidden)]
 pub use application::AppVisit;
+#[doc(hidden)]
 pub use expiry::ExpirySpec;
+#[doc(hidden)]
 pub use faults::TypeStep;
 pub(crate) use first_ring::share;
+#[doc(hidden)]
 pub use further_keys::{
     FurtherClockKeys, FurtherClusterKeys, FurtherDiskKeys, FurtherExpectKeys, FurtherKeys,
     FurtherWorkloadKeys,
 };
+#[doc(hidden)]
 pub use latency::Latency;
+#[doc(hidden)]
 pub use leader::{LeaderReads, Replication};
 pub(crate) use load::{DiskSpeeds, VALUE_BYTES_MAX};
+#[doc(hidden)]
 pub use load::{RateChange, Routing, SlowDisk};
+#[doc(hidden)]
 pub use network::{NetworkSpec, PublishedLatencies};
+#[doc(hidden)]
 pub use origin::Origin;
 pub use parse::ScenarioError;
+#[doc(hidden)]
 pub use places::{Sites, ZoneSpec};
 pub use planted_bug::PlantedBug;
 pub use read_policy::{ReadPolicySpec, register_read_policy};
+#[doc(hidden)]
 pub use request_file::{ListedRequest, RequestFile, RequestKind};
-pub use units::{Chance, Probability, QuorumSpec, Span, TargetSpec};
+pub use units::Span;
+#[doc(hidden)]
+pub use units::{Chance, Probability, QuorumSpec, TargetSpec};
+#[doc(hidden)]
 pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
+#[doc(hidden)]
 pub use workload::{
     ArrivalSpec, ContextSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, UnusualVisit, WorkloadSpec,
 };
@@ -65,6 +85,7 @@ pub use workload::{
 /// The `[cluster]` section, whose settings apply to all nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[doc(hidden)]
 pub struct ClusterSpec {
     /// The number of founding members, named n1, n2 and so on.
     pub nodes: u32,
@@ -74,22 +95,26 @@ pub struct ClusterSpec {
     /// N, the number of homes (primary replicas) of each key.
     #[serde(default = "ClusterSpec::default_n")]
     pub n: u8,
-    /// Whether the cluster starts with the ring format of earlier releases, which lists only each partition's owner until the first membership change.
+    /// Whether the cluster starts with the ring format of earlier releases, which lists only each partition's
+    /// owner until the first membership change.
     #[serde(default)]
     pub old_ring: bool,
-    /// The number of zones, or 0 for none. Nodes are assigned round-robin: n1 to the first, n2 to the second, and so on.
+    /// The number of zones, or 0 for none. Nodes are assigned round-robin: n1 to the first, n2 to the second,
+    /// and so on.
     #[serde(default)]
     pub zones: u32,
     /// The weights of n1, n2 and so on. A short list is repeated. By default, all nodes have the same weight.
     #[serde(default)]
     pub weights: Vec<u16>,
-    /// The N homes of each partition in the first ring, as node numbers from 1. A short list is repeated. By default, the founding members are assigned round-robin.
+    /// The N homes of each partition in the first ring, as node numbers from 1. A short list is repeated. By
+    /// default, the founding members are assigned round-robin.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub homes: Vec<Vec<u32>>,
     /// How a get chooses which homes to ask first.
     #[serde(default)]
     pub read_policy: ReadPolicySpec,
-    /// How long a hedged get waits before asking the other homes. With 0, the delay adapts to the homes' latencies.
+    /// How long a hedged get waits before asking the other homes. With 0, the delay adapts to the homes'
+    /// latencies.
     #[serde(default)]
     pub hedge_after: Span,
     /// R, the number of nodes that must answer a get.
@@ -104,7 +129,8 @@ pub struct ClusterSpec {
     /// How long a coordinator works on a client's request before timing out.
     #[serde(default = "millis::<1_000>")]
     pub request_timeout: Span,
-    /// How long to wait for a replica before using a fallback. A coordinator must accept a forwarded put within the same time.
+    /// How long to wait for a replica before using a fallback. A coordinator must accept a forwarded put
+    /// within the same time.
     #[serde(default = "millis::<100>")]
     pub replica_timeout: Span,
     /// The number of consecutive requests that a peer must leave unanswered before it is suspected.
@@ -113,7 +139,8 @@ pub struct ClusterSpec {
     /// The interval between hint delivery passes, and between pings of a suspected peer.
     #[serde(default = "millis::<500>")]
     pub hint_interval: Span,
-    /// The maximum number of entries in a version's causal history. Longer ones are pruned when the version is written.
+    /// The maximum number of entries in a version's causal history. Longer ones are pruned when the version
+    /// is written.
     #[serde(default = "count::<10>")]
     pub past_entries_max: u32,
     /// The maximum total size of the values that a node holds hints for, per home, in bytes.
@@ -128,22 +155,27 @@ pub struct ClusterSpec {
     /// The size of a key's values, in bytes, from which a home may answer a get with just a digest.
     #[serde(default = "count::<4_096>")]
     pub digest_reply_bytes_min: u32,
-    /// The number of nodes that operators can add to the cluster. They are numbered after the founding members.
+    /// The number of nodes that operators can add to the cluster. They are numbered after the founding
+    /// members.
     #[serde(default)]
     pub spares: u32,
     /// The interval between a node's probes of other nodes (SWIM's protocol period).
     #[serde(default = "millis::<1_000>")]
     pub swim_interval: Span,
-    /// The interval between a node's gossip messages. After a restart, a node waits at most this long for its peers.
+    /// The interval between a node's gossip messages. After a restart, a node waits at most this long for its
+    /// peers.
     #[serde(default = "millis::<500>")]
     pub gossip_interval: Span,
-    /// The delay before each round that confirms a tombstone for reaping. With 0, tombstones are never reaped.
+    /// The delay before each round that confirms a tombstone for reaping. With 0, tombstones are never
+    /// reaped.
     #[serde(default = "millis::<2_500>")]
     pub reap_after: Span,
-    /// The interval between the anti-entropy exchanges that a node starts. Each covers one partition and one other home.
+    /// The interval between the anti-entropy exchanges that a node starts. Each covers one partition and one
+    /// other home.
     #[serde(default = "millis::<100>")]
     pub anti_entropy_interval: Span,
-    /// Background work is throttled while the 99th percentile of request latency exceeds this. With `off`, it is never throttled.
+    /// Background work is throttled while the 99th percentile of request latency exceeds this. With `off`, it
+    /// is never throttled.
     #[serde(default)]
     pub background_latency_target: TargetSpec,
     /// The window over which that percentile is measured.
@@ -155,7 +187,8 @@ pub struct ClusterSpec {
     /// The maximum rate of background work, in records per second.
     #[serde(default = "count::<10_000>")]
     pub background_rate_max: u32,
-    /// While a node serves requests, background work pauses after each step for this multiple of the step's duration.
+    /// While a node serves requests, background work pauses after each step for this multiple of the step's
+    /// duration.
     #[serde(default, skip_serializing_if = "equals::<0>")]
     pub background_pause_factor: u32,
     /// Whether homes compare their partitions with each other.
@@ -175,7 +208,8 @@ impl ClusterSpec {
         cartwheel_toml::parse(&format!("nodes = {nodes}")).expect("all settings except `nodes` have defaults")
     }
 
-    /// Returns whether all homes of a key eventually reach the same state, which requires anti-entropy or read repair.
+    /// Returns whether all homes of a key eventually reach the same state, which requires anti-entropy or
+    /// read repair.
     pub fn converges(&self) -> bool {
         self.anti_entropy || self.read_repair
     }
@@ -207,9 +241,11 @@ fn enabled() -> bool {
     true
 }
 
-/// The `[listing]` section: clients periodically list the keys of each bucket, and then the buckets. They do so once more after the cluster has converged.
+/// The `[listing]` section: clients periodically list the keys of each bucket, and then the buckets. They do
+/// so once more after the cluster has converged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[doc(hidden)]
 pub struct ListingSpec {
     /// The interval between listings while clients work and faults are injected.
     pub every: Span,
@@ -218,6 +254,7 @@ pub struct ListingSpec {
 /// The `[disk]` section: operation latencies, and the store's limits.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[doc(hidden)]
 pub struct DiskSpec {
     /// The time to read one record. The default averages 100 microseconds.
     pub read: Latency,
@@ -227,9 +264,11 @@ pub struct DiskSpec {
     pub sync: Latency,
     /// If set, the disk is a single device that serves all operations one at a time.
     pub device: Option<DeviceSpec>,
-    /// The space that each update takes in the journal, in bytes. With the default of 8, a batch fits into one page.
+    /// The space that each update takes in the journal, in bytes. With the default of 8, a batch fits into
+    /// one page.
     pub update_bytes: u32,
-    /// The maximum size of an encoded record; larger updates fail. This and the following limits default to those of the real store, and cannot exceed them.
+    /// The maximum size of an encoded record; larger updates fail. This and the following limits default to
+    /// those of the real store, and cannot exceed them.
     pub record_bytes_max: u32,
     /// The maximum number of entries in a causal history or a data type's clock; larger updates fail.
     pub vector_entries_max: u32,
@@ -242,6 +281,7 @@ pub struct DiskSpec {
 /// Additional latencies of a single-device disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[doc(hidden)]
 pub struct DeviceSpec {
     /// The time for each record that a scan or a listing returns, in addition to one read at the start.
     pub scanned: Span,
@@ -268,6 +308,7 @@ impl Default for DiskSpec {
 /// The `[clock]` section: how far the nodes' clocks may deviate from true time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
+#[doc(hidden)]
 pub struct ClockSpec {
     /// The maximum difference between a wall clock and the true time, in either direction.
     pub offset_max: Span,
@@ -280,6 +321,7 @@ pub struct ClockSpec {
 /// The `[museum]` section: a bug that tests switch on deliberately, and the oracles that must detect it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[doc(hidden)]
 pub struct MuseumSpec {
     /// The name of the planted bug, as `--flaw` accepts it.
     pub flaw: String,

@@ -1,4 +1,6 @@
-//! Merging the records of a quarantined directory into a stopped node's store. They keep their vector clocks, so they never overwrite anything newer. Anti-entropy and handoff then carry them to the other primary replicas.
+//! Merging the records of a quarantined directory into a stopped node's store. They keep their vector clocks,
+//! so they never overwrite anything newer. Anti-entropy and handoff then carry them to the other primary
+//! replicas.
 
 use std::path::Path;
 
@@ -29,7 +31,8 @@ pub enum Novelty {
     Known,
     /// The store has the key, but lacks a version.
     NewVersion,
-    /// The store does not have the key: it was lost, it was deleted and reaped, or this node is not one of its primary replicas.
+    /// The store does not have the key: it was lost, it was deleted and reaped, or this node is not one of
+    /// its primary replicas.
     NewKey,
 }
 
@@ -48,7 +51,9 @@ pub enum ReadBackError {
 }
 
 impl OpenedStore {
-    /// Merges the records that `takes` accepts from the data directory or engine `old`, which is not modified. `policy` returns the policy of a key's bucket. Stops the store, and returns the number of unreadable records and ranges.
+    /// Merges the records that `takes` accepts from the data directory or engine `old`, which is not
+    /// modified. `policy` returns the policy of a key's bucket. Stops the store, and returns the number of
+    /// unreadable records and ranges.
     pub fn read_back(
         self,
         old: &Path,

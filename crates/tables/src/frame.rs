@@ -1,4 +1,5 @@
-/// The name of the column with the run number. Numbers start at 0, and all shards of a sweep use the same numbering.
+/// The name of the column with the run number. Numbers start at 0, and all shards of a sweep use the same
+/// numbering.
 pub const RUN: &str = "run";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +26,8 @@ pub struct Frame {
     pub metadata: Metadata,
 }
 
-/// Names and values that describe how the table was made. The list is empty if the file format cannot store them.
+/// Names and values that describe how the table was made. The list is empty if the file format cannot store
+/// them.
 pub type Metadata = Vec<(String, String)>;
 
 impl Column {
@@ -45,12 +47,12 @@ impl Kind {
     }
 }
 
-/// Counts above the maximum of the column type are replaced with the maximum.
+/// Converts a count into a cell, saturating at `i64::MAX`.
 pub fn count(count: u64) -> Cell {
     i64::try_from(count).unwrap_or(i64::MAX).into()
 }
 
-/// Floating-point numbers keep their decimal point and full precision.
+/// Formats a cell. Floats keep their decimal point and full precision.
 pub fn text(cell: &Cell) -> String {
     match cell {
         Cell::Null => String::new(),

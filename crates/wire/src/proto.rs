@@ -1,4 +1,5 @@
-//! The Rust types for the messages in the crate's `proto` directory. `just protos` generates the included files.
+//! The Rust types for the messages in the crate's `proto` directory. `just protos` generates the included
+//! files.
 
 #![allow(clippy::enum_variant_names, clippy::large_enum_variant, reason = "the code is generated")]
 
@@ -8,7 +9,7 @@ mod elements;
 pub use bounded::*;
 pub use elements::ElementList;
 
-include!("proto/generated/amendment.rs");
+include!("proto/generated/delta.rs");
 include!("proto/generated/cluster.rs");
 include!("proto/generated/common.rs");
 include!("proto/generated/datatype.rs");

@@ -26,7 +26,9 @@ use super::{App, Visit, panics};
 use crate::clocks::Clock;
 use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, SETUP, Start, Task};
 
-/// Tokio does not expose when its next timer is due, so while a visit or task is running, its clock advances in steps of its timer resolution. The steps grow while nothing happens, which delays a timer by at most 1%.
+/// Tokio does not expose when its next timer is due, so while a visit or task is running, its clock advances
+/// in steps of its timer resolution. The steps grow while nothing happens, which delays a timer by at most
+/// 1%.
 const TICK_NS: u64 = 1_000_000;
 /// The ticket bit that marks a tick. The remaining bits hold its time.
 const TICK: Ticket = 1 << 60;

@@ -1,4 +1,5 @@
-//! Runs the conformance cases through the Rust client, both on real nodes and in the simulator. `conformance/cases.toml` documents its format.
+//! Runs the conformance cases through the Rust client, both on real nodes and in the simulator.
+//! `conformance/cases.toml` documents its format.
 
 #[path = "table/calls.rs"]
 mod calls;

@@ -9,7 +9,8 @@ use crate::common::survey::{NodeSurvey, members};
 /// How long a listing waits for hints to be delivered to running members.
 const HINT_WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// Returns the reasons why a listing could currently miss acknowledged keys. A listing queries only one replica of each key, which may be behind.
+/// Returns the reasons why a listing could currently miss acknowledged keys. A listing queries only one
+/// replica of each key, which may be behind.
 pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
     let began = Instant::now();
     let bar = spinner("waiting for hints to be delivered");

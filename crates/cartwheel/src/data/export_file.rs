@@ -1,4 +1,5 @@
-//! The export file format. Each line is a JSON object: first the header, then the properties, then the keys, and finally the key count.
+//! The export file format. Each line is a JSON object: first the header, then the properties, then the keys,
+//! and finally the key count.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
@@ -90,7 +91,8 @@ pub struct Reader {
     pub bytes_read: u64,
     /// The number of the last line that was read.
     pub line: u64,
-    /// The number of keys since the header, or `None` if a header must come next. Exports can be concatenated.
+    /// The number of keys since the header, or `None` if a header must come next. Exports can be
+    /// concatenated.
     keys: Option<u64>,
     has_header: bool,
 }

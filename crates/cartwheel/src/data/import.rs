@@ -1,4 +1,5 @@
-//! `cartwheel import` merges an export file into a cluster. It stops at the first invalid line, after importing all earlier lines.
+//! `cartwheel import` merges an export file into a cluster. It stops at the first invalid line, after
+//! importing all earlier lines.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -146,7 +147,8 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Applies the properties from the file to a bucket or bucket type, unless it already has properties, which this cluster's clients may rely on.
+    /// Applies the properties from the file to a bucket or bucket type, unless it already has properties,
+    /// which this cluster's clients may rely on.
     async fn merge_props(&mut self, line: PropsLine, known: &mut Vec<PropsLine>) -> Result<(), Stop> {
         let owner = match &line.bucket {
             Some(bucket) => format!("bucket {}", bucket_name(&line.bucket_type, bucket)),

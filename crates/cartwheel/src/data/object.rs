@@ -99,7 +99,8 @@ impl KeyArgs {
         found
     }
 
-    /// Warns before creating a bucket whose name starts with a type. That is rarely intended, and it shadows the typed bucket from then on.
+    /// Warns before creating a bucket whose name starts with a type. That is rarely intended, and it shadows
+    /// the typed bucket from then on.
     pub async fn warn_of_new_lookalike(&self, client: &Client, Target { bucket, .. }: &Target) {
         if let Some(typed) = self.names.buckets(&self.bucket).pop()
             && typed.bucket_type != bucket.bucket_type
@@ -147,7 +148,9 @@ impl Target {
         Object::of(client, &self.send_get(client, query).await?)
     }
 
-    /// Reads the versions that a delete must replace. A delete is a write, so one replica suffices if R nodes are unreachable. Returns `None` if the node does not return the key, for example because the user only has permission to delete.
+    /// Reads the versions that a delete must replace. A delete is a write, so one replica suffices if R nodes
+    /// are unreachable. Returns `None` if the node does not return the key, for example because the user only
+    /// has permission to delete.
     pub async fn read_for_delete(&self, client: &Client) -> Result<Option<Object>, String> {
         let mut response = self.send_get(client, "?fill=never").await?;
         if response.status() == 503 && ErrorCode::of_response(&response) == ErrorCode::QuorumUnmet {

@@ -38,7 +38,8 @@ pub fn run(args: &Args) -> CommandResult {
     }))
 }
 
-/// Returns the report for the first interpretation of the names that has versions. Avoids gets, which would trigger read repair.
+/// Returns the report for the first interpretation of the names that has versions. Avoids gets, which would
+/// trigger read repair.
 async fn find(
     node: &client::Client,
     Args { bucket, name, names, .. }: &Args,

@@ -12,7 +12,8 @@ use crate::common::output::{CommandResult, print_line, print_success, report_bad
 pub enum Command {
     /// Check whether a node would start with each file, and print any errors.
     ///
-    /// A certificate that peers or clients would reject is also an error. Environment overrides, such as CARTWHEEL_SET_HTTP, apply as they do for a node.
+    /// A certificate that peers or clients would reject is also an error. Environment overrides, such as
+    /// CARTWHEEL_SET_HTTP, apply as they do for a node.
     ///
     /// Exit status: 0 if all files are valid, 2 otherwise.
     Check {

@@ -1,4 +1,5 @@
-//! `cartwheel dev` runs a local cluster. Each node is a separate process, so that it can be killed individually.
+//! `cartwheel dev` runs a local cluster. Each node is a separate process, so that it can be killed
+//! individually.
 
 mod child;
 mod layout;
@@ -46,7 +47,8 @@ pub struct Args {
 
 #[derive(clap::Args)]
 struct Data {
-    /// Directory for the nodes' configuration, data and logs. Without a subcommand, an existing cluster there is restarted.
+    /// Directory for the nodes' configuration, data and logs. Without a subcommand, an existing cluster there
+    /// is restarted.
     #[arg(long, default_value = "cartwheel-dev")]
     data: PathBuf,
 }

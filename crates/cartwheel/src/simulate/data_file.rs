@@ -51,7 +51,8 @@ pub fn write(frame: &Frame, path: &Path, force: bool) -> Result<(), String> {
     file.finish(force)
 }
 
-/// A table that is being written. Rows go to a temporary file in the same directory, which finally replaces the file at `path`.
+/// A table that is being written. Rows go to a temporary file in the same directory, which finally replaces
+/// the file at `path`.
 pub struct TableFile {
     path: PathBuf,
     file: NamedTempFile,

@@ -99,7 +99,8 @@ struct PbsArgs {
     /// Use exponential ack, read and response latencies with this rate per millisecond.
     #[arg(long, value_name = "RATE", requires = "w_exp")]
     ars_exp: Option<f64>,
-    /// Times after the acknowledgement, in milliseconds, at which to report the probability of a consistent read. Defaults to 0,1,10.
+    /// Times after the acknowledgement, in milliseconds, at which to report the probability of a consistent
+    /// read. Defaults to 0,1,10.
     #[arg(long, value_name = "MS", value_delimiter = ',')]
     at: Vec<f64>,
     /// Number of writes per setting; the tolerances for the paper's tables assume the default.

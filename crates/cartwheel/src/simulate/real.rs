@@ -30,7 +30,8 @@ pub struct Args {
     /// Number of runs per scenario, with consecutive seeds.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     times: u64,
-    /// New or empty directory for the nodes' configuration, logs and data. Defaults to a temporary directory, which is kept if a run fails.
+    /// New or empty directory for the nodes' configuration, logs and data. Defaults to a temporary directory,
+    /// which is kept if a run fails.
     #[arg(long)]
     dir: Option<PathBuf>,
     /// Override the scenario's duration. This disables the check that the expected events happened.
@@ -51,7 +52,8 @@ pub struct Args {
     /// Write one row per client operation to this .parquet or .csv file, overwriting it if it exists.
     #[arg(long, value_name = "FILE")]
     operations: Option<PathBuf>,
-    /// Write all requests, responses and final reads to this file as a Jepsen history, overwriting it if it exists.
+    /// Write all requests, responses and final reads to this file as a Jepsen history, overwriting it if it
+    /// exists.
     #[arg(long, value_name = "FILE.edn")]
     history: Option<PathBuf>,
     /// Print each report as JSON.

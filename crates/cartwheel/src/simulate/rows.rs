@@ -30,7 +30,8 @@ pub fn print_cause(cause: &Cause) {
     cause.to_string().lines().for_each(|line| print_line(&wrap(line, "     ", columns())));
 }
 
-/// Prints the cause of a failure, falling back to one of the run's violations. Prints nothing if there is neither.
+/// Prints the cause of a failure, falling back to one of the run's violations. Prints nothing if there is
+/// neither.
 pub fn print_explanation(report: &Report, cause: Option<&Cause>) {
     match cause {
         Some(cause) => print_cause(cause),

@@ -25,7 +25,8 @@ impl WhyArgs {
         self.explain_within(scenario, report, Duration::MAX)
     }
 
-    /// Like [`Self::explain`], but omits the sentence about other seeds if they take longer than `time`. An explicit `--why-seeds` has no time limit.
+    /// Like [`Self::explain`], but omits the sentence about other seeds if they take longer than `time`. An
+    /// explicit `--why-seeds` has no time limit.
     pub fn explain_within(self, scenario: &Scenario, report: &Report, time: Duration) -> Option<Cause> {
         let bar = progress_bar(
             None,

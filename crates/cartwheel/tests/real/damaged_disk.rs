@@ -1,4 +1,5 @@
-//! Corrupts bytes on disk. A node must detect and report the damage, keep everything else, and fetch only what it lost.
+//! Corrupts bytes on disk. A node must detect and report the damage, keep everything else, and fetch only
+//! what it lost.
 
 use std::fs;
 use std::ops::Range;

@@ -1,4 +1,5 @@
-//! Tests data types on real nodes. Increments that are sent to several nodes must count once, even if some nodes are killed.
+//! Tests data types on real nodes. Increments that are sent to several nodes must count once, even if some
+//! nodes are killed.
 
 use std::collections::BTreeSet;
 

@@ -99,7 +99,8 @@ fn the_configuration_for_systemd_is_valid_and_turns_security_on() {
     assert!(read(&dir.path().join("security.toml")).lines().any(|line| line == "enabled = true"));
 }
 
-/// systemd restarts a service forever if its ExecStartPre fails, because RestartPreventExitStatus applies only to its main process.
+/// systemd restarts a service forever if its ExecStartPre fails, because RestartPreventExitStatus applies
+/// only to its main process.
 #[test]
 fn systemd_does_not_restart_a_node_with_a_bad_configuration() {
     let unit = read(&deploy("systemd/cartwheel.service"));
@@ -159,7 +160,8 @@ fn alerts_use_existing_metrics_and_are_documented() {
         assert!(operations.contains(&format!("| `{name}` |")), "{name} is not explained");
     }
     let cluster = Cluster::of_three();
-    // Histograms have samples only after a request. The metrics for hints have samples only while there are hints.
+    // Histograms have samples only after a request. The metrics for hints have samples only while there are
+    // hints.
     get(cluster.http(0), "/buckets/b/keys/k").expect("answered");
     let page = get(cluster.http(0), "/metrics").expect("answered").body;
     let is_name = |c: char| c.is_ascii_lowercase() || c == '_';

@@ -1,4 +1,5 @@
-//! Tests that recordings of real nodes can be re-executed with the same outputs, even if the nodes were killed.
+//! Tests that recordings of real nodes can be re-executed with the same outputs, even if the nodes were
+//! killed.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

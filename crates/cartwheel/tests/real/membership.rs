@@ -1,5 +1,5 @@
-//! Tests membership changes under load. No request may fail at all nodes, and no acknowledged write may be lost. Afterwards each node must
-//! have exactly the data that belongs to it according to the ring.
+//! Tests membership changes under load. No request may fail at all nodes, and no acknowledged write may be
+//! lost. Afterwards each node must have exactly the data that belongs to it according to the ring.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -31,7 +31,8 @@ pub fn member_status(report: &ClusterReport, name: &str) -> String {
 }
 
 impl Cluster {
-    /// Starts a joining node that is configured with the founding members, and waits until all members know about it.
+    /// Starts a joining node that is configured with the founding members, and waits until all members know
+    /// about it.
     pub fn start_new_node(&mut self, name: &str) {
         let mut node = Node::new(&self.dir, name);
         let founders: Vec<(&str, SocketAddr)> =
@@ -76,8 +77,8 @@ impl Cluster {
     }
 }
 
-/// Checks that the homes of each partition all have the same number of keys, that there are `keys` keys in total, and that no other node
-/// has any keys.
+/// Checks that the homes of each partition all have the same number of keys, that there are `keys` keys in
+/// total, and that no other node has any keys.
 pub fn check_placement(cluster: &Cluster, keys: usize) -> Result<(), String> {
     let homes = cluster_report(&cluster.nodes[0]).ring.homes;
     let mut found: BTreeMap<u32, BTreeMap<String, u64>> = BTreeMap::new();

@@ -7,7 +7,8 @@ use tempfile::TempDir;
 use crate::cluster::{Node, free_address, wait_until};
 use crate::https::{Authority, Client, client_tls_config, peer_tls_config};
 
-/// Configures nodes of the cluster `test` with certificates, without starting them. Returns each node with its HTTPS address.
+/// Configures nodes of the cluster `test` with certificates, without starting them. Returns each node with
+/// its HTTPS address.
 fn configure_cluster(dir: &TempDir, authority: &Authority, names: &[&str]) -> Vec<(Node, SocketAddr)> {
     let nodes: Vec<Node> = names.iter().map(|name| Node::new(dir, name)).collect();
     let members: Vec<(&str, SocketAddr)> = nodes.iter().map(|node| (node.name.as_str(), node.peer)).collect();

@@ -64,8 +64,9 @@ fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
         });
     }
 
-    // One node is killed, and two are stopped cleanly. After the restart, all three nodes must know the type. The last command returned
-    // when the disk of n3 had stored the update. The killed node may not have stored it yet, and then receives it again.
+    // One node is killed, and two are stopped cleanly. After the restart, all three nodes must know the type.
+    // The last command returned when the disk of n3 had stored the update. The killed node may not have
+    // stored it yet, and then receives it again.
     cluster.nodes[0].kill();
     cluster.nodes[1].terminate();
     cluster.nodes[2].terminate();

@@ -1,4 +1,5 @@
-//! Tests how the client handles failures that are hard to provoke with real nodes, such as lost responses, silence and rejected requests. A script stands in for the node.
+//! Tests how the client handles failures that are hard to provoke with real nodes, such as lost responses,
+//! silence and rejected requests. A script stands in for the node.
 
 mod pool;
 mod scripted;

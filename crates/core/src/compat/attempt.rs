@@ -1,4 +1,5 @@
-//! Encodes an [`Attempt`] in a version vector, as the dot of a node that does not exist. Every release then stores it, merges it, and carries it from a context into later writes.
+//! Encodes an [`Attempt`] in a version vector, as the dot of a node that does not exist. Every release then
+//! stores it, merges it, and carries it from a context into later writes.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -15,13 +16,14 @@ impl RequestHash {
     }
 }
 
-/// The fact that a request was retried.
+/// A retry of a request, as recorded in a causal history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt {
     pub request: RequestHash,
     /// The number of earlier attempts.
     pub number: u64,
-    /// Rises with each new attempt on the key, so that the oldest can be pruned. 0 until a coordinator has assigned it.
+    /// Increases with each new attempt on the key, so that the oldest can be pruned. 0 until a coordinator
+    /// has assigned it.
     pub serial: u64,
 }
 
@@ -47,7 +49,7 @@ impl<'a> Attempts<'a> {
 }
 
 impl VersionVector {
-    /// Returns the entries that stand for retried requests instead of actors, oldest first.
+    /// Returns the entries that represent retried requests instead of actors, oldest first.
     #[inline]
     pub fn attempt_entries(&self) -> &[Dot] {
         let is_attempt = |dot: &&Dot| dot.actor.node == NodeId(0) && dot.actor.store == StoreId(0);

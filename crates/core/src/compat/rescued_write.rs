@@ -1,11 +1,12 @@
-//! Marks the [rescued](crate::startup::Rescue) writes of a former member, whose other messages are ignored. The mark is a hint for the sender itself.
+//! Marks the [rescued](crate::startup::Rescue) writes of a former member, whose other messages are ignored.
+//! The mark is a hint for the sender itself.
 
 use crate::id::NodeId;
 use crate::internal::Message;
 use crate::membership::Cluster;
 use crate::message::ReplicaMessage;
 
-/// Returns the `owed` field for the writes that `sender` rescues.
+/// Returns the `owed` field for the rescued writes of `sender`.
 pub fn mark(cluster: &Cluster, sender: NodeId) -> Option<NodeId> {
     cluster.is_gone(sender).then_some(sender)
 }

@@ -1,6 +1,8 @@
 //! Decides when a node on an empty disk may bootstrap a cluster.
 //!
-//! The disk may be the replacement of a lost one. Several founding members can ask each other. A sole founder has nobody to ask, but if its cluster has grown, the other members keep contacting it. So it listens first.
+//! The disk may be the replacement of a lost one. Several founding members can ask each other. A sole
+//! founding member has nobody to ask, but if its cluster has grown, the other members keep contacting it. So
+//! it listens first.
 
 use core::time::Duration;
 
@@ -17,7 +19,8 @@ impl Startup {
         may_bootstrap(&env.config, &env.cluster, now.since(self.quiet_since))
     }
 
-    /// Postpones the bootstrap if `message` shows that an unknown node treats this one as a member. Joining nodes send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
+    /// Postpones the bootstrap if `message` shows that an unknown node treats this one as a member. Joining
+    /// nodes send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
     pub fn note_caller(&mut self, env: &Env, now: Instant, from: NodeId, message: &Message) -> bool {
         let is_former_peer = !self.is_serving()
             && is_sole_founder(env)
@@ -35,7 +38,8 @@ pub(crate) fn is_sole_founder(env: &Env) -> bool {
     env.boot.cluster.is_none() && env.config.founders == [env.config.node]
 }
 
-/// More than half of the founding members must have announced themselves. `quiet` is how long no former peer has been in contact.
+/// More than half of the founding members must have announced themselves. `quiet` is how long no former peer
+/// has been in contact.
 fn may_bootstrap(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> bool {
     let founders = &config.founders;
     let is_known = |node: &&NodeId| cluster.members.get(node).is_some_and(|member| !member.boots.is_empty());
@@ -54,8 +58,8 @@ mod tests {
     use crate::membership::LastBoot;
     use crate::ring::Ring;
 
-    /// The first of `heard` decides, among the founders `0..founders`.
-    fn founds(founders: u64, heard: &[u64], wait_s: u8, quiet_s: u8) -> bool {
+    /// Returns whether the first node in `heard` may bootstrap a cluster of the members `0..founders`.
+    fn bootstraps(founders: u64, heard: &[u64], wait_s: u8, quiet_s: u8) -> bool {
         let Some(me) = heard.first() else { return false };
         let founders: Vec<NodeId> = (0..founders).map(NodeId).collect();
         let ring = Ring::new(&founders, 8, 1).unwrap();
@@ -71,13 +75,13 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn two_groups_without_contact_never_both_found(founders: u64, sides: u8) -> bool {
+        fn two_groups_without_contact_never_both_bootstrap(founders: u64, sides: u8) -> bool {
             let (left, right): (Vec<u64>, Vec<u64>) = (0..8).partition(|node| (sides >> node) & 1 == 0);
-            [left, right].iter().any(|group| !founds(founders % 8 + 1, group, 0, 0))
+            [left, right].iter().any(|group| !bootstraps(founders % 8 + 1, group, 0, 0))
         }
 
         fn only_a_sole_founder_waits(wait_s: u8, quiet_s: u8) -> bool {
-            founds(1, &[0], wait_s, quiet_s) == (quiet_s >= wait_s) && founds(3, &[0, 1], wait_s, quiet_s)
+            bootstraps(1, &[0], wait_s, quiet_s) == (quiet_s >= wait_s) && bootstraps(3, &[0, 1], wait_s, quiet_s)
         }
     }
 }

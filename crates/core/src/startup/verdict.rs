@@ -1,4 +1,4 @@
-//! The decision what a node does with its disk, as a pure function.
+//! What a node does with its disk, decided by a pure function.
 
 /// Everything that the decision depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,8 @@ pub(super) enum Disk {
     Current,
     /// The disk is behind, but the cluster still has the tombstone of every deleted value on it.
     Behind,
-    /// The disk may contain deleted values whose tombstones are gone, or this node has been displaced or removed.
+    /// The disk may contain deleted values whose tombstones are gone, or this node has been displaced or
+    /// removed.
     Unsafe,
 }
 

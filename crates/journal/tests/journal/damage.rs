@@ -1,4 +1,5 @@
-//! Bit flips in every field of every format, zeroed pages, and truncated or deleted files. The journal must report every missing batch.
+//! Bit flips in every field of every format, zeroed pages, and truncated or deleted files. The journal must
+//! report every missing batch.
 
 use std::collections::BTreeSet;
 

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use bytes::buf::Chain;
 use cartwheel_core::internal::{Charge, Message, QueuedValues};
-use cartwheel_wire::AmendmentWriter;
+use cartwheel_wire::DeltaWriter;
 
 use super::{DropCause, Event, MessageId};
 use crate::Limits;
@@ -83,15 +83,15 @@ impl Queue {
     pub fn push(&mut self, message: Message, priority: Priority) -> MessageId {
         self.last_id += 1;
         let id = MessageId(self.last_id);
-        let is_amendment = AmendmentWriter::amends(&message);
+        let is_delta = DeltaWriter::uses_delta(&message);
         let bytes = value_bytes(&message);
-        let charge = match AmendmentWriter::state_of(&message) {
-            Some(state) if is_amendment && !self.limits.charges_whole_values => self.values.add_state(state),
+        let charge = match DeltaWriter::state_of(&message) {
+            Some(state) if is_delta && !self.limits.charges_whole_values => self.values.add_state(state),
             _ => self.values.add_bytes(bytes),
         };
         // The size of a delta is not known yet: it depends on which bases the receiver has when it is sent.
-        let expected_bytes = if is_amendment { 0 } else { bytes };
-        let lane = Lane::new(priority, is_amendment, expected_bytes, self.limits.small_bytes_max);
+        let expected_bytes = if is_delta { 0 } else { bytes };
+        let lane = Lane::new(priority, is_delta, expected_bytes, self.limits.small_bytes_max);
         self.len += 1;
         self.append(lane, Entry { id, message, priority, charge, transfer: None, was_interrupted: false });
         while let Some((lane, cause)) = self.next_victim() {
@@ -141,7 +141,8 @@ impl Queue {
         }
     }
 
-    /// Appends `entry`, unless it duplicates a large message in the lane. The core retries slow requests, and a second copy would only delay the next message.
+    /// Appends `entry`, unless it duplicates a large message in the lane. The core retries slow requests, and
+    /// a second copy would only delay the next message.
     fn append(&mut self, lane: Lane, entry: Entry) {
         if lane.class() > 0 && self.lane(lane).iter().any(|other| other.message == entry.message) {
             self.discard(&entry, DropCause::Repetition);
@@ -150,7 +151,8 @@ impl Queue {
         }
     }
 
-    /// If a limit is exceeded, returns the lane whose oldest unsent message must be dropped. That message's request has waited longest, and will time out first.
+    /// If a limit is exceeded, returns the lane whose oldest unsent message must be dropped. That message's
+    /// request has waited longest, and will time out first.
     fn next_victim(&self) -> Option<(Lane, DropCause)> {
         let has_too_many_bytes = self.has_too_many_bytes();
         if !has_too_many_bytes && self.len <= self.limits.messages_max {
@@ -167,7 +169,8 @@ impl Queue {
         Some((lane, if has_too_many_bytes { DropCause::TooManyBytes } else { DropCause::TooManyMessages }))
     }
 
-    /// Returns whether the byte limit is exceeded. The largest message does not count, so that a state of any size gets through.
+    /// Returns whether the byte limit is exceeded. The largest message does not count, so that a state of any
+    /// size gets through.
     fn has_too_many_bytes(&self) -> bool {
         let Some(excess) = self.values.bytes().checked_sub(self.limits.bytes_max) else { return false };
         let waiting = self.lanes.iter().flatten().filter(|entry| entry.transfer.is_none());

@@ -48,7 +48,8 @@ impl Index {
         }
         let returns_terms = flag(&head.query, "return_terms")? && index_request.has_terms;
         let is_streamed = flag(&head.query, "stream")?;
-        // In a query string, `+` stands for a space. A client may have sent the continuation without percent-encoding it.
+        // In a query string, `+` stands for a space. A client may have sent the continuation without
+        // percent-encoding it.
         let after = head.query.text("continuation").map(|token| token.replace(' ', "+").into_bytes());
         let listing = Listing {
             query: index_request.query.clone(),

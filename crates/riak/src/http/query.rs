@@ -61,7 +61,8 @@ impl<'a> Query<'a> {
         self.write_options_with("w")
     }
 
-    /// Returns the options for the read of a delete and for its tombstone. `rw` is the default for `r` and `w`.
+    /// Returns the options for the read of a delete and for its tombstone. `rw` is the default for `r` and
+    /// `w`.
     pub fn delete_options(&self) -> Result<(ReadOptions, WriteOptions), Refusal> {
         let name = |name| if self.text(name).is_some() { name } else { "rw" };
         Ok((self.read_options_with(name("r"))?, self.write_options_with(name("w"))?))
@@ -193,7 +194,8 @@ impl<'a> Query<'a> {
         Ok(Some(Quorum::Count(count)))
     }
 
-    /// Returns the number of nodes in `quorum`, after checking it against N. The result is meaningless for the default quorum, which is always valid.
+    /// Returns the number of nodes in `quorum`, after checking it against N. The result is meaningless for
+    /// the default quorum, which is always valid.
     fn count(&self, quorum: Quorum) -> Result<u8, Refusal> {
         let n = self.n()?.unwrap_or(self.defaults.n);
         quorum.resolve(Quorum::One, n).or(match quorum {

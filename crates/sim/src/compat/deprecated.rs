@@ -1,4 +1,5 @@
-//! Deprecated functions that run a [`Scenario`]. They also accept a [`ScenarioFile`] through `Deref`, but then ignore its additional keys.
+//! Deprecated functions that run a [`Scenario`]. They also accept a [`ScenarioFile`] through `Deref`, but
+//! then ignore its additional keys.
 
 use super::cause::{Cause, Effort};
 use super::observers::{Adapter, Observers};

@@ -1,4 +1,5 @@
-//! The facts that can excuse a failed request: what actually happened on the disks, and which messages actually arrived.
+//! The facts that can excuse a failed request: what actually happened on the disks, and which messages
+//! actually arrived.
 
 use std::ops::Range;
 
@@ -56,9 +57,11 @@ struct NodeFacts {
 #[derive(Clone, Copy, Debug, Default)]
 struct PeerFacts {
     suspected_since_ns: Option<u64>,
-    /// Whether the peer's cluster state has arrived since the node started. Until then, the node cannot rule out that its disk is stale.
+    /// Whether the peer's cluster state has arrived since the node started. Until then, the node cannot rule
+    /// out that its disk is stale.
     is_compared: bool,
-    /// When the node's data last could not count at the peer, because one of them had not compared states yet or the node was not serving.
+    /// When the node's data last could not count at the peer, because one of them had not compared states yet
+    /// or the node was not serving.
     withheld_ns: Option<u64>,
 }
 
@@ -94,7 +97,8 @@ impl Facts {
             .any(|outage| outage.part == Part::Node(node.number()) && *outage.period.end() >= since_ns)
     }
 
-    /// Returns the start of a stall whose backlog the disk may still be processing, or `now_ns` if there is none.
+    /// Returns the start of a stall whose backlog the disk may still be processing, or `now_ns` if there is
+    /// none.
     pub fn stall_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
         let stall = self.nodes[node.position()].stall.as_ref();
         stall

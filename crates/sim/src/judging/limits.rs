@@ -51,7 +51,8 @@ fn without_size_limit(update: &Update) -> Update {
     }
 }
 
-/// The hint bytes that each disk has accepted for each home since it last had none. Nodes measure a hint when they store it, so current sizes would not match.
+/// The hint bytes that each disk has accepted for each home since it last had none. Nodes measure a hint when
+/// they store it, so current sizes would not match.
 #[derive(Debug, Default)]
 pub struct HintRoom(BTreeMap<(NodeIndex, NodeId), u64>);
 
@@ -69,7 +70,8 @@ impl HintRoom {
         }
     }
 
-    /// Resets the total for each home whose hints are gone. The node itself notices that only during hint delivery.
+    /// Resets the total for each home whose hints are gone. The node itself notices that only during hint
+    /// delivery.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         self.0.retain(|(node, home), _| {
             snapshot.disk(node.id()).hint_index.get(home).is_some_and(|keys| !keys.is_empty())

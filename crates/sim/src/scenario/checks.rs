@@ -1,4 +1,5 @@
-//! Validation of values that are out of range or contradict each other. Each error gives the key and the allowed values.
+//! Validation of values that are out of range or contradict each other. Each error gives the key and the
+//! allowed values.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -250,7 +251,8 @@ impl Scenario {
             return Err((".after.then".into(), "allowed: one or more faults other than `after`".into()));
         }
         faults.iter().enumerate().try_for_each(|(index, fault)| {
-            // A delay may extend past the end of the run. The report then says that the fault was never injected.
+            // A delay may extend past the end of the run. The report then says that the fault was never
+            // injected.
             let checked = self.check_fault(&fault.clone().struck_at(Span::default()));
             checked.map_err(|(key, message)| (format!(".after.then[{index}]{key}"), message))
         })

@@ -37,7 +37,8 @@ pub enum Replication {
     /// The nodes run Cartwheel's core, with sloppy quorums and siblings.
     #[default]
     Leaderless,
-    /// The homes of a key elect a leader, and agree on a log with Multi-Paxos. Only the simulator has this design.
+    /// The homes of a key elect a leader, and agree on a log with Multi-Paxos. Only the simulator has this
+    /// design.
     Leader,
 }
 
@@ -49,9 +50,11 @@ pub enum LeaderReads {
     /// A get is a log entry, like a put.
     #[default]
     Log,
-    /// The leader answers from its own state. It has no lease, so the answer may be stale if another leader has been elected.
+    /// The leader answers from its own state. It has no lease, so the answer may be stale if another leader
+    /// has been elected.
     Local,
-    /// The leader answers from its own state once a majority confirms that it is still the leader. This takes a round trip, but no sync.
+    /// The leader answers from its own state once a majority confirms that it is still the leader. This takes
+    /// a round trip, but no sync.
     Confirmed,
 }
 

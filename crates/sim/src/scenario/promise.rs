@@ -47,7 +47,10 @@ impl Promise {
     /// All invariants, in definition order.
     pub const ALL: &'static [Self] = Self::VARIANTS;
 
-    /// Returns whether this is a protocol invariant of every run. `Merged` applies only to data types, `NoUndo` to single-value buckets, `Expires` to scenarios with expiry, `LinksFlow` to those with connections, and `Deadline` to those without. `JournalTruth` and `CodecTruth` are about formats rather than the protocol.
+    /// Returns whether this is a protocol invariant of every run. `Merged` applies only to data types,
+    /// `NoUndo` to single-value buckets, `Expires` to scenarios with expiry, `LinksFlow` to those with
+    /// connections, and `Deadline` to those without. `JournalTruth` and `CodecTruth` are about formats rather
+    /// than the protocol.
     pub fn is_universal(self) -> bool {
         !matches!(
             self,
@@ -61,7 +64,8 @@ impl Promise {
         )
     }
 
-    /// Returns whether the invariant applies to all keys of a bucket with `policy`. If not, the writes that such a bucket drops are exempt.
+    /// Returns whether the invariant applies to all keys of a bucket with `policy`. If not, the writes that
+    /// such a bucket drops are exempt.
     pub fn applies_under(self, policy: Policy) -> bool {
         let needs_memory = matches!(
             self,
@@ -159,7 +163,8 @@ impl Promise {
         }
     }
 
-    /// Returns the names of all checks: an oracle for each invariant, two that compare the final state with the writes, and the guarantee and service checkers.
+    /// Returns the names of all checks: an oracle for each invariant, two that compare the final state with
+    /// the writes, and the guarantee and service checkers.
     pub fn oracles() -> BTreeSet<String> {
         let names = Self::VARIANTS.iter().map(ToString::to_string);
         names

@@ -89,9 +89,11 @@ impl Simulator<'_> {
         }
     }
 
-    /// Assigns an operator the task described by `fault`. A node that is down when it is replaced is declared permanently dead.
+    /// Assigns an operator the task described by `fault`. A node that is down when it is replaced is declared
+    /// permanently dead.
     ///
-    /// The fault takes effect only once the cluster has accepted the change, so this always returns the reason to report if it never does.
+    /// The fault takes effect only once the cluster has accepted the change, so this always returns the
+    /// reason to report if it never does.
     pub fn request_membership_change(&mut self, origin: Origin, fault: &Fault) -> Strike {
         let node = NodeIndex::from_number(fault.nodes()[0]);
         let (counter, change) = match *fault {
@@ -184,7 +186,8 @@ impl Simulator<'_> {
     }
 }
 
-/// Returns whether `op` would have to wait for an unreachable node. Operators ignore risks to last copies, because a node is destroyed before it is removed.
+/// Returns whether `op` would have to wait for an unreachable node. Operators ignore risks to last copies,
+/// because a node is destroyed before it is removed.
 fn needs_unreachable_node(nodes: &Nodes, asked: NodeIndex, op: &AdminOp) -> bool {
     let Some(status) = nodes[asked].status() else { return false };
     let unreachable = status.unreachable(|node| nodes[NodeIndex::from_id(node)].node.is_none());

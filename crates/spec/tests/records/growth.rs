@@ -12,7 +12,8 @@ const TOMBSTONE_BYTES: usize = 160;
 /// The tombstones of one expired value, and of the delete before it.
 const TOMBSTONES_MAX: usize = 2;
 
-/// `starts` counts how often a node has started without an actor. `unread_deletes` counts the deletes since the last put or delete that had read all versions; like concurrent puts, each can leave a sibling.
+/// `starts` counts how often a node has started without an actor. `unread_deletes` counts the deletes since
+/// the last put or delete that had read all versions; like concurrent puts, each can leave a sibling.
 pub fn check_empty_key(
     record: &Record,
     starts: usize,

@@ -1,6 +1,8 @@
-//! Compares the real records of one key with the specification, in seeded histories that combine all features.
+//! Compares the real records of one key with the specification, in seeded histories that combine all
+//! features.
 //!
-//! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short and the longest histories. A failure is shrunk and printed as a list of steps.
+//! `CARTWHEEL_HISTORIES=FROM..TO` selects other seeds for the short and the longest histories. A failure is
+//! shrunk and printed as a list of steps.
 
 mod growth;
 mod reading;

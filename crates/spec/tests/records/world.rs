@@ -120,7 +120,8 @@ impl World {
             Step::Away(is_away) => {
                 self.empty(Ending::Delete)?;
                 self.is_away = is_away;
-                // The specification has forgotten the writes that the node still has, so it must not build on them.
+                // The specification has forgotten the writes that the node still has, so it must not build on
+                // them.
                 if !is_away {
                     self.sync(0, HOMES - 1);
                 }

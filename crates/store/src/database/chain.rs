@@ -1,10 +1,11 @@
-//! A record in memory, in the form that the journal has it: in full for its first writes in a generation, then as a chain of deltas. Tables only hold full records.
+//! A record in memory, in the form that the journal has it: in full for its first writes in a generation,
+//! then as a chain of deltas. Tables only hold full records.
 
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cartwheel_core::internal::Record;
-use cartwheel_wire::decode_amended_record;
+use cartwheel_wire::decode_record_with_delta;
 
 use super::Slice;
 use crate::record::{Damage, decode_with_checksum, encode_with_checksum};
@@ -19,7 +20,8 @@ pub enum StoredValue {
     Chain(Chain),
 }
 
-/// A full record followed by deltas. Older versions of a chain share its list of deltas, and use only a prefix of it.
+/// A full record followed by deltas. Older versions of a chain share its list of deltas, and use only a
+/// prefix of it.
 #[derive(Clone)]
 pub struct Chain {
     pieces: Arc<Pieces>,
@@ -41,7 +43,9 @@ impl StoredValue {
         }
     }
 
-    /// Returns whether the chain can take another delta. A chain ends when its deltas cost as much as the full record, so full records at most double the cost of writing deltas, and deltas at most double the cost of a read.
+    /// Returns whether the chain can take another delta. A chain ends when its deltas cost as much as the
+    /// full record, so full records at most double the cost of writing deltas, and deltas at most double the
+    /// cost of a read.
     pub fn has_room_for(&self, delta: &[u8]) -> bool {
         let (full, cost) = match self {
             Self::Full(value) => (value, 0),
@@ -65,7 +69,9 @@ impl StoredValue {
         Self::Chain(chain)
     }
 
-    /// Returns the encoded full record. For a chain, this takes time proportional to the record's size, so the caller must not hold any lock that a commit needs. A chain that cannot be decoded turns into a damaged record, which the core rebuilds from the other primary replicas.
+    /// Returns the encoded full record. For a chain, this takes time proportional to the record's size, so
+    /// the caller must not hold any lock that a commit needs. A chain that cannot be decoded turns into a
+    /// damaged record, which the core rebuilds from the other primary replicas.
     pub fn into_full(self) -> Slice {
         let chain = match self {
             Self::Full(value) => return value,
@@ -83,7 +89,7 @@ impl Chain {
     pub fn decode(&self) -> Result<Record, Damage> {
         let deltas = lock(&self.pieces.deltas)[..self.deltas].to_vec();
         let full = decode_with_checksum(&self.pieces.key, &self.pieces.full.clone().into())?;
-        let apply = |record, delta: Slice| decode_amended_record(&record, &delta.into());
+        let apply = |record, delta: Slice| decode_record_with_delta(&record, &delta.into());
         Ok(deltas.into_iter().try_fold(full, apply)?)
     }
 }

@@ -25,8 +25,8 @@ const SORT_STEP: usize = 256;
 /// A key and its value, or `None` if the key was removed.
 pub type Write = (Slice, Option<StoredValue>);
 
-/// The writes between two freezes, in one map for each keyspace. They are flushed to tables together, and their journal
-/// segments are deleted together.
+/// The writes between two freezes, in one map for each keyspace. They are flushed to tables together, and
+/// their journal segments are deleted together.
 #[derive(Default)]
 pub struct Generation(RwLock<Maps>);
 
@@ -61,7 +61,8 @@ impl Version {
 }
 
 impl Generation {
-    /// Creates an empty generation for the writes after batch `sequence`, with capacity for as many keys as this one.
+    /// Creates an empty generation for the writes after batch `sequence`, with capacity for as many keys as
+    /// this one.
     pub fn successor(&self, sequence: u64) -> Self {
         let keyspaces = self.read().keyspaces.each_ref().map(|map| Map::with_capacity(map.len() * 9 / 8));
         Self(RwLock::new(Maps { keyspaces, sequence, ..Maps::default() }))
@@ -97,11 +98,14 @@ impl Generation {
     }
 }
 
-/// The memory of a flushed generation. The writer frees as much of it as it allocates, so that the allocator reuses the same pages. Otherwise the allocator would return them to the OS, and every new page would cause a page fault.
+/// The memory of a flushed generation. The writer frees as much of it as it allocates, so that the allocator
+/// reuses the same pages. Otherwise the allocator would return them to the OS, and every new page would cause
+/// a page fault.
 pub struct Garbage(Box<dyn Iterator<Item = usize> + Send>);
 
 impl Garbage {
-    /// Frees everything, yielding the CPU in between, because a full generation takes dozens of milliseconds to free.
+    /// Frees everything, yielding the CPU in between, because a full generation takes dozens of milliseconds
+    /// to free.
     pub fn free_all(self) {
         yielding(self.0).for_each(drop);
     }
@@ -121,7 +125,8 @@ impl Maps {
         (self.bytes + self.index_bytes) as u64
     }
 
-    /// Applies a batch. `last_snapshot` is the newest sequence number that a snapshot sees, or `None` if there are no snapshots.
+    /// Applies a batch. `last_snapshot` is the newest sequence number that a snapshot sees, or `None` if
+    /// there are no snapshots.
     pub fn apply(
         &mut self,
         sequence: u64,
@@ -135,7 +140,8 @@ impl Maps {
         self.sequence = sequence;
     }
 
-    /// Returns the links that end with `delta`, and whether they can replace the full record. Returns `None` if this generation does not have the record.
+    /// Returns the links that end with `delta`, and whether they can replace the full record. Returns `None`
+    /// if this generation does not have the record.
     pub fn links_for(&self, key: &Slice, delta: Slice) -> Option<(Links, bool)> {
         let (base, stored) = self.latest(Keyspace::Records, key)?;
         Some(self.last_links.with(key.clone(), &stored?, Link { base, delta }))
@@ -176,7 +182,8 @@ impl Maps {
         }
     }
 
-    /// Returns a key's value as of batch `sequence`, or `None` if this generation had not changed the key by then.
+    /// Returns a key's value as of batch `sequence`, or `None` if this generation had not changed the key by
+    /// then.
     pub fn as_of(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<&Option<StoredValue>> {
         self.keyspaces[keyspace as usize].get(key)?.as_of(sequence)
     }
@@ -200,7 +207,8 @@ impl Maps {
         self.keyspaces[keyspace as usize].values().map(|versions| versions.latest.sequence).max()
     }
 
-    /// Returns up to `entries_max` entries from the start of a range, as of batch `sequence`. The generation must have been [sorted](Generation::sort) since that batch.
+    /// Returns up to `entries_max` entries from the start of a range, as of batch `sequence`. The generation
+    /// must have been [sorted](Generation::sort) since that batch.
     pub fn range(
         &self,
         keyspace: Keyspace,

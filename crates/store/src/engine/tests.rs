@@ -87,7 +87,8 @@ fn largest_file(dir: PathBuf) -> Option<(u64, PathBuf)> {
     entries.filter_map(|path| if path.is_dir() { largest_file(path) } else { size(path) }).max()
 }
 
-/// Creates a directory with [`KEYS`] records, and flips one bit at each of `places` in the largest table of `keyspace`. `places` are percentages of the table's length. Returns the directory and its store ID.
+/// Creates a directory with [`KEYS`] records, and flips one bit at each of `places` in the largest table of
+/// `keyspace`. `places` are percentages of the table's length. Returns the directory and its store ID.
 fn create_damaged_directory(
     record: impl Fn(u64) -> Record,
     keyspace: &str,
@@ -122,7 +123,7 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
         let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
         let (sender, done) = mpsc::channel();
         let store_that_fails = opened.start(PARTITIONS, move |done| {
-            done.into_iter().for_each(|completion| drop(sender.send(completion)));
+            done.into_iter().for_each(|completion| drop(sender.send(completion)))
         });
         let is_reported = done.iter().any(|completion| completion == StorageCompletion::SyncFailed);
         assert!(is_reported, "the scrub finds damage that no request has read");
@@ -144,7 +145,8 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
     }
 }
 
-/// The values are in one table, and their removals are in the journal or a later table, which `damage` destroys.
+/// The values are in one table, and their removals are in the journal or a later table, which `damage`
+/// destroys.
 fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Path)) {
     let (dir, opened) = new_store(testing::directory());
     let engine = &opened.engine;
@@ -219,8 +221,8 @@ fn listing_leaf_keys_skips_the_removed_records_between_leaves() {
     assert!(steps < 10, "{steps} steps");
 }
 
-/// An index with a gap would hide existing records: their hints would never be delivered, and tombstones would stay
-/// forever.
+/// An index with a gap would hide existing records: their hints would never be delivered, and tombstones
+/// would stay forever.
 #[test]
 fn a_damaged_index_is_rebuilt_from_the_records() {
     for keyspace in ["hints", "tombstones"] {
@@ -270,7 +272,8 @@ fn a_copy_is_made_again_if_the_damaged_engine_is_still_in_place() {
     assert_eq!((records, gaps), copied);
 }
 
-/// Replacing a damaged record scans the entire hint index. If the next start did not find the damage, the core would replace the record again and the store would fail again.
+/// Replacing a damaged record scans the entire hint index. If the next start did not find the damage, the
+/// core would replace the record again and the store would fail again.
 #[test]
 fn a_start_looks_for_damage_that_a_commit_has_hit() {
     let (dir, _) = create_damaged_directory(hint_or_tombstone, "hints", &[33]);
@@ -385,14 +388,16 @@ fn a_backup_cannot_have_the_suffix_of_incomplete_backups() {
     opened.engine.back_up(&backups.path().join("partial")).expect("another name");
 }
 
-/// Returns the disk space used by the journal in the data directory `dir`: the size of the engine's files outside the keyspace directories.
+/// Returns the disk space used by the journal in the data directory `dir`: the size of the engine's files
+/// outside the keyspace directories.
 fn journal_bytes(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir.join("engine")).expect("a directory");
     let sizes = entries.map(|entry| entry.expect("an entry").metadata().expect("metadata"));
     sizes.filter(Metadata::is_file).map(|file| file.blocks() * 512).sum()
 }
 
-/// The engine keeps in memory everything that is in its journal but not in its tables, so a backup must bypass the journal.
+/// The engine keeps in memory everything that is in its journal but not in its tables, so a backup must
+/// bypass the journal.
 #[test]
 fn a_backup_has_an_empty_journal_and_accepts_later_writes() {
     let (dir, opened) = new_store(testing::directory());

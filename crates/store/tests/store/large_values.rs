@@ -85,7 +85,8 @@ fn scans_and_tables_have_the_full_set() {
     assert!(!store.read(&key("set")).expect("readable").is_found());
 }
 
-/// Creates a set with enough later elements for two chains, and flips a bit at each position that `choose` returns. Returns how many elements survive.
+/// Creates a set with enough later elements for two chains, and flips a bit at each position that `choose`
+/// returns. Returns how many elements survive.
 fn elements_after_damage(choose: impl Fn(&Path) -> Vec<(PathBuf, usize)>) -> usize {
     let dir = temporary_directory();
     let opened = open(dir.path());

@@ -1,6 +1,7 @@
 //! Verification of a new certificate before it is written.
 //!
-//! Nodes verify with rustls, which trusts an authority regardless of what its certificate says. OpenSSL clients also check the authority's validity period and key usage, so this module does both.
+//! Nodes verify with rustls, which trusts an authority regardless of what its certificate says. OpenSSL
+//! clients also check the authority's validity period and key usage, so this module does both.
 
 use std::sync::Arc;
 use std::time::SystemTime;

@@ -19,7 +19,8 @@ struct NodeBackup {
     kept: bool,
 }
 
-/// Starts the backup on all members concurrently, because a key that is deleted between two backups may reappear after a restore.
+/// Starts the backup on all members concurrently, because a key that is deleted between two backups may
+/// reappear after a restore.
 pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode, String> {
     let mut running = JoinSet::new();
     for NodeSurvey { name: node, http, silent, .. } in members(client).await? {

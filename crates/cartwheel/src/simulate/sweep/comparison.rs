@@ -1,6 +1,8 @@
 //! Comparison of a sweep's combinations by their means and by paired differences.
 //!
-//! All combinations run with the same seeds. As far as possible, a seed produces the same clients and faults in each of them, so the difference between two runs of one seed has less variance than the runs themselves.
+//! All combinations run with the same seeds. As far as possible, a seed produces the same clients and faults
+//! in each of them, so the difference between two runs of one seed has less variance than the runs
+//! themselves.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,9 +19,11 @@ const USUAL_COLUMNS: [&str; 4] = ["availability", "stale_reads/gets_succeeded", 
 
 #[derive(clap::Args)]
 pub struct ComparisonArgs {
-    /// Column to compare and plot, such as get_p99_us, or a ratio, such as stale_reads/gets_succeeded (can be repeated).
+    /// Column to compare and plot, such as get_p99_us, or a ratio, such as stale_reads/gets_succeeded (can be
+    /// repeated).
     ///
-    /// By default, the summary compares availability, stale reads and p99 latency, and the plot shows availability.
+    /// By default, the summary compares availability, stale reads and p99 latency, and the plot shows
+    /// availability.
     #[arg(long, value_name = "NAME[/NAME]", value_delimiter = ',')]
     column: Vec<String>,
     #[command(flatten)]

@@ -1,4 +1,5 @@
-//! The columns that a sweep computes from each run's report, such as counters, latencies and invariant violations.
+//! The columns that a sweep computes from each run's report, such as counters, latencies and invariant
+//! violations.
 
 use std::fmt::Debug;
 
@@ -55,7 +56,8 @@ pub fn measures() -> Vec<Measure> {
     ]);
     all.extend(Counter::ALL.iter().map(|&counter| {
         Measure::new(counter.name(), Kind::Int, move |report| {
-            // The simulator cannot detect stale reads or false conflicts for data types. Only runs with data types have the `Merged` invariant.
+            // The simulator cannot detect stale reads or false conflicts for data types. Only runs with data
+            // types have the `Merged` invariant.
             let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
                 || report.violations_of(Promise::Merged).is_none();
             if is_known { count(report.count_of(counter)) } else { Cell::Null }

@@ -4,7 +4,8 @@ use super::measure::MISSED_FAULTS;
 use crate::common::table::Table;
 use crate::simulate::data_file::frame::{Cell, Frame, RUN, text};
 
-/// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number and the seed. Returns `None` if there are no rows or a column is missing.
+/// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the
+/// run number and the seed. Returns `None` if there are no rows or a column is missing.
 pub fn summary(frame: &Frame) -> Option<Table> {
     let run = frame.position(RUN)?;
     let seed = frame.position("seed")?;

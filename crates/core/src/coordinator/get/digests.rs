@@ -1,6 +1,8 @@
 //! Digest reads: a large value crosses the network only once if all replicas agree on it.
 //!
-//! The coordinator reads its own copy, or asks one home for its full state, and asks the others for a digest. A digest counts as a reply as soon as some node has sent the matching state. If none has, the coordinator requests the state from a node that sent the digest.
+//! The coordinator reads its own copy, or asks one home for its full state, and asks the others for a digest.
+//! A digest counts as a reply as soon as some node has sent the matching state. If none has, the coordinator
+//! requests the state from a node that sent the digest.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -16,12 +18,13 @@ use crate::read_policy::ReadOutcome;
 use crate::time::Instant;
 use crate::version::{Digest, Siblings};
 
-/// The least time that a node has to send its state before another node with the same digest is asked.
+/// The minimum time that a node has to send its state before another node with the same digest is asked.
 const STATE_WAIT_MIN: Duration = Duration::from_millis(2);
 
 #[derive(Debug)]
 pub(super) struct Digests {
-    /// The home that is asked for its full state. `None` if this node reads its own copy, or no home is available.
+    /// The home that is asked for its full state. `None` if this node reads its own copy, or no home is
+    /// available.
     pub source: Option<NodeId>,
     /// How long a node has to send its state: twice the latency of the slowest digest.
     pub state_wait: Duration,
@@ -159,7 +162,8 @@ impl ReplicaRead {
     }
 }
 
-/// Returns the indexes of the nodes to ask for their states: one for each digest whose state is not already expected.
+/// Returns the indexes of the nodes to ask for their states: one for each digest whose state is not already
+/// expected.
 fn states_to_request(nodes: &[ExpectedReply]) -> Vec<usize> {
     let mut requested: Vec<(usize, Digest)> = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
@@ -180,7 +184,8 @@ mod tests {
     use super::*;
     use alloc::collections::BTreeSet;
 
-    /// A node of the model: its state, what the get knows about it, and whether it sends its state when it is asked.
+    /// A node of the model: its state, what the get knows about it, and whether it sends its state when it is
+    /// asked.
     #[derive(Clone, Copy)]
     struct Home {
         digest: Digest,
@@ -188,25 +193,28 @@ mod tests {
         is_slow: bool,
     }
 
-    /// Plays a get. The first home is asked for its state, and all others send digests. A slow home never sends its state.
-    /// The function returns the digests of all states that were sent, in order.
+    /// Simulates a get, and returns the digests of all states that were sent, in order. The first home is
+    /// asked for its state, and all others send digests. A slow home never sends its state.
     fn states_sent(homes: &[(u8, bool)]) -> Vec<Digest> {
         let mut sent: Vec<Digest> = Vec::new();
         let mut homes: Vec<Home> = homes
             .iter()
             .enumerate()
-            .map(|(at, &(state, is_slow))| {
+            .map(|(index, &(state, is_slow))| {
                 let digest = Digest(u128::from(state % 3));
                 let expected =
-                    if at == 0 { ExpectedReply::State(None) } else { ExpectedReply::Nothing(digest) };
+                    if index == 0 { ExpectedReply::State(None) } else { ExpectedReply::Nothing(digest) };
                 Home { digest, expected, is_slow }
             })
             .collect();
         loop {
             let expected: Vec<ExpectedReply> = homes.iter().map(|home| home.expected).collect();
-            for at in states_to_request(&expected) {
-                assert!(matches!(homes[at].expected, ExpectedReply::Nothing(_)), "each node is asked once");
-                homes[at].expected = ExpectedReply::State(Some(homes[at].digest));
+            for index in states_to_request(&expected) {
+                assert!(
+                    matches!(homes[index].expected, ExpectedReply::Nothing(_)),
+                    "each node is asked once"
+                );
+                homes[index].expected = ExpectedReply::State(Some(homes[index].digest));
             }
             let Some(asked) = homes.iter_mut().find(|home| matches!(home.expected, ExpectedReply::State(_)))
             else {

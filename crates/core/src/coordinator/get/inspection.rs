@@ -23,12 +23,13 @@ impl Gets {
         self.running.get(&op).map(|get| get.key.clone())
     }
 
-    /// Returns whether a get of `key` is running. One that has responded counts, because it may still repair a home.
+    /// Returns whether a get of `key` is running. One that has responded counts, because it may still repair
+    /// a home.
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.values().any(|get| get.key == *key)
     }
 
-    /// Returns the oldest version of the ring that a get without a response uses.
+    /// Returns the oldest version of the ring that an unanswered get uses.
     pub fn oldest_ring(&self) -> Option<RingVersion> {
         self.running.values().filter(|get| get.caller.is_some()).map(|get| get.ring).min()
     }

@@ -1,4 +1,5 @@
-//! Clients that send the same request again. A retry must not get a second dot, so it joins the running put or reuses its result.
+//! Clients that send the same request again. A retry must not get a second dot, so it joins the running put
+//! or reuses its result.
 
 use super::running::{Put, WaitingCaller};
 use super::{PutRequest, Puts, answer_caller};
@@ -14,7 +15,7 @@ use crate::key::Key;
 use crate::message::ForwardMessage;
 use crate::version::{Dot, Siblings};
 
-/// The most callers that can wait for one put, so that a retrying client cannot exhaust the memory.
+/// The maximum number of callers that wait for one put, so that a retrying client cannot exhaust the memory.
 pub(super) const CALLERS_MAX: usize = 64;
 
 /// Whether a request is a retry.
@@ -71,7 +72,7 @@ impl Puts {
         self.memory.status(put.write.identity(), &put.key).is_some()
     }
 
-    /// Returns what this node remembers about a forwarded put whose sender no longer waits for it here.
+    /// Returns what this node remembers about a forwarded put that it has already answered.
     pub fn recall(&self, op: OpId, identity: RequestId, key: &Key, needs: Needs) -> ForwardMessage {
         let dot = match self.memory.status(identity, key) {
             Some(RequestStatus::Done { answer: Some(answer), .. }) if answer.1.implies(needs) => {
@@ -116,7 +117,8 @@ impl Put {
         self.earlier_dot.is_some() || self.request.may_be_applied
     }
 
-    /// Returns the quorum with which the put must restart, if its callers need a different one than it is trying to meet. Weaker quorums go first, because stronger ones may never be met.
+    /// Returns the quorum with which the put must restart, if its callers need a different one than it is
+    /// trying to meet. Weaker quorums go first, because stronger ones may never be met.
     pub fn next_needs(&self) -> Option<Needs> {
         let current = self.request.needs;
         let asked = || self.callers.iter().map(|waiting| waiting.needs);

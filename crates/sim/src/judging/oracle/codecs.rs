@@ -1,4 +1,5 @@
-//! The `CodecTruth` invariant: messages, records, cluster states and contexts survive a round trip through a real node's encoding.
+//! The `CodecTruth` invariant: messages, records, cluster states and contexts survive a round trip through a
+//! real node's encoding.
 //!
 //! Encoding all of them would double the cost of a run, so the oracle samples each kind.
 
@@ -76,7 +77,8 @@ impl CodecOracle {
         }
     }
 
-    /// Checks both context formats, because few contexts in a run are long enough for a real node to pack them.
+    /// Checks both context formats, because few contexts in a run are long enough for a real node to pack
+    /// them.
     pub fn on_context(&mut self, origin: Origin, context: &Context, findings: &mut Findings) {
         if is_sample(&mut self.contexts) {
             for bytes in [wire::encode_context(context), wire::encode_packed_context(context)] {

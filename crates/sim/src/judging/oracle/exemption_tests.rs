@@ -73,7 +73,8 @@ impl Fixture {
         disk.log.sync(false).unwrap();
     }
 
-    /// Returns the exemption used when the third home is missing the write, which was acknowledged at second 20.
+    /// Returns the exemption used when the third home is missing the write, which was acknowledged at
+    /// second 20.
     fn excuse_of_missing_hint(mut self) -> Option<Exemption> {
         (0..2).for_each(|place| self.store(place, None));
         let coordinator = self.nodes[0];
@@ -86,7 +87,8 @@ impl Fixture {
         self.excuse(Promise::HintsSuffice)
     }
 
-    /// Returns the exemption used when a get misses the write, although all homes acknowledged it before `events`.
+    /// Returns the exemption used when a get misses the write, although all homes acknowledged it before
+    /// `events`.
     fn excuse_of_stale_get(mut self, events: impl FnOnce(&mut Self)) -> Option<Exemption> {
         let homes = self.nodes[..3].to_vec();
         let write = self.write;

@@ -1,4 +1,5 @@
-//! Part of `RingConverge`: an operator action that a node acknowledged takes effect, unless that node loses its disk or a later action overrides it.
+//! Part of `RingConverge`: an operator action that a node acknowledged takes effect, unless that node loses
+//! its disk or a later action overrides it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,7 +21,8 @@ pub struct OperatorActOracle {
     /// The state that each node had saved when it acknowledged an action, with the time.
     acknowledged: Vec<(NodeId, u64, Arc<Cluster>)>,
     was_cancel_tried: bool,
-    /// The commits that make a member leave, on a node that knows an earlier leave was cancelled. A later cancel voids them.
+    /// The commits that make a member leave, on a node that knows an earlier leave was cancelled. A later
+    /// cancel voids them.
     second_leaves: Vec<(NodeId, CallId, NodeId)>,
 }
 

@@ -155,7 +155,9 @@ impl Run<'_> {
         }
     }
 
-    /// Delivers a log message. `omnipaxos` needs these in order, but the network can reorder them. So each one also carries the earlier ones still in flight, much as a Raft leader resends unacknowledged entries, and no message waits for another.
+    /// Delivers a log message. `omnipaxos` needs these in order, but the network can reorder them. So each
+    /// one also carries the earlier ones still in flight, much as a Raft leader resends unacknowledged
+    /// entries, and no message waits for another.
     pub(super) fn on_log_message(&mut self, from: NodeIndex, to: NodeIndex, group: usize, number: u64) {
         while let Some(waiting) = self.node(to).log_messages.get_mut(&(group, from))
             && let Some((earlier, message)) = waiting.pop_front_if(|(earlier, _)| *earlier <= number)

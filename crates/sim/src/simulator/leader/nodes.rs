@@ -68,7 +68,8 @@ pub enum NodeInput {
 }
 
 impl Run<'_> {
-    /// Bootstraps the groups. The first elections take no time, because the leaderless design is also ready immediately.
+    /// Bootstraps the groups. The first elections take no time, because the leaderless design is also ready
+    /// immediately.
     pub(super) fn bootstrap_groups(&mut self) {
         for (index, group) in self.groups.iter().enumerate() {
             let logs: Vec<Log> = group.homes.iter().map(|_| Log::default()).collect();
@@ -97,7 +98,8 @@ impl Run<'_> {
         }
     }
 
-    /// Returns the length of a heartbeat round. A replica stands for election after two rounds without its leader.
+    /// Returns the length of a heartbeat round. A replica stands for election after two rounds without its
+    /// leader.
     fn round_ns(&self) -> u64 {
         self.scenario.election_timeout().ns() / 2
     }
@@ -174,7 +176,7 @@ impl Run<'_> {
             Message::Forward { call, request } => {
                 let reads = self.scenario.further.cluster.leader_reads.unwrap_or_default();
                 self.step(node, group, |replica| {
-                    replica.on_request(Waiter { router: from, call, request }, reads);
+                    replica.on_request(Waiter { router: from, call, request }, reads)
                 });
             }
             Message::Answer { call, outcome, ballot, .. } => {
@@ -187,7 +189,7 @@ impl Run<'_> {
                 }
             }
             Message::StillLeader(question) => {
-                self.step(node, group, |replica| replica.on_confirmation(from, question));
+                self.step(node, group, |replica| replica.on_confirmation(from, question))
             }
             Message::Elected(ballot) => self.learn_leader(node, group, ballot),
         }

@@ -52,7 +52,8 @@ pub struct Outcome {
 #[derive(Debug, Default)]
 pub struct Store {
     pub records: BTreeMap<usize, Rc<Record>>,
-    /// The latest request of each client. A request can appear in the log several times, but only its first entry takes effect.
+    /// The latest request of each client. A request can appear in the log several times, but only its first
+    /// entry takes effect.
     sessions: BTreeMap<usize, (RequestId, Outcome)>,
     /// All writes that have taken effect, for the checkers.
     pub effects: Vec<WriteId>,

@@ -32,7 +32,8 @@ pub(crate) struct Process {
     pub starts: u32,
     /// The core, or `None` while the node is down.
     pub node: Option<Node>,
-    /// Whether the node exists. Founding members exist from the beginning, spare nodes from their first start, and dead nodes do not.
+    /// Whether the node exists. Founding members exist from the beginning, spare nodes from their first
+    /// start, and dead nodes do not.
     pub exists: bool,
     pub disk: Disk,
     pub clock: Clock,
@@ -123,7 +124,8 @@ impl Process {
         !self.exists || own.is_some_and(MemberStatus::is_gone)
     }
 
-    /// Returns whether the node is running and serving: it has finished starting, and its disk is not a stale copy.
+    /// Returns whether the node is running and serving: it has finished starting, and its disk is not a stale
+    /// copy.
     pub fn takes_part(&self, now_ns: u64) -> bool {
         let now = self.clock.read(now_ns).monotonic;
         self.status().is_some_and(|status| status.held_back(now).is_none())

@@ -1,4 +1,5 @@
-//! Tracking of the features that each key and each moment of a run exercises. A moment is the period between two inspections of the cluster.
+//! Tracking of the features that each key and each moment of a run exercises. A moment is the period between
+//! two inspections of the cluster.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,8 @@
 //! Conversion of an application's requests into the ground truth and the records that the checkers need.
 //!
-//! An application's values carry no IDs, so each write is identified by its request. What a writer had seen is inferred from the context that it sends. The changes to a data type have their own history, separate from the puts and deletes of their key.
+//! An application's values carry no IDs, so each write is identified by its request. What a writer had seen
+//! is inferred from the context that it sends. The changes to a data type have their own history, separate
+//! from the puts and deletes of their key.
 
 mod change_history;
 
@@ -37,7 +39,8 @@ struct AppKey {
     /// The versions that responses have returned.
     versions: BTreeMap<Dot, WriteId>,
     changes: Option<ChangeHistory>,
-    /// Whether a write was retried with a different context, so that no client knows which of the two the nodes used.
+    /// Whether a write was retried with a different context, so that no client knows which of the two the
+    /// nodes used.
     is_ambiguous: bool,
     final_state: Option<Siblings>,
 }
@@ -69,7 +72,8 @@ pub(crate) struct AppAttempt {
 }
 
 impl AppWrite {
-    /// Returns whether `op` is a retry of this write. Nodes recognize a change to a data type by its ID alone, and a put by its ID and value.
+    /// Returns whether `op` is a retry of this write. Nodes recognize a change to a data type by its ID
+    /// alone, and a put by its ID and value.
     fn is_retried_by(&self, key: usize, op: &ClientOp) -> bool {
         self.key == key
             && match (&self.op, op) {
@@ -205,7 +209,8 @@ impl Clients {
         }
     }
 
-    /// Starts a write, giving it a new ID if another write has used the same one. Real nodes also treat it as a different write, unless they remember the first one with the same key and value.
+    /// Starts a write, giving it a new ID if another write has used the same one. Real nodes also treat it as
+    /// a different write, unless they remember the first one with the same key and value.
     fn begin_application_write(
         &mut self,
         client: usize,
@@ -387,7 +392,8 @@ impl Clients {
         Some(id)
     }
 
-    /// Completes the histories. Call this only at the end of the run, because an application can retry a write at any time. `destroyed` holds the changes whose last copy a fault destroyed.
+    /// Completes the histories. Call this only at the end of the run, because an application can retry a
+    /// write at any time. `destroyed` holds the changes whose last copy a fault destroyed.
     pub(crate) fn complete_application_writes(
         &mut self,
         destroyed: &BTreeSet<RequestId>,

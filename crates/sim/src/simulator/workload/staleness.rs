@@ -1,4 +1,5 @@
-//! Client-side measurements of each finished request: how stale a get is, and which session guarantees it violates.
+//! Client-side measurements of each finished request: how stale a get is, and which session guarantees it
+//! violates.
 
 use cartwheel_core::version::Siblings;
 
@@ -19,7 +20,8 @@ pub(super) struct Sessions {
 impl Clients {
     /// Measures the request that [`Self::on_response`] has just ended, if any, and returns its row.
     ///
-    /// Reaping is not visible from the outside, so a get counts as reflecting a delete if it returns nothing that was deleted.
+    /// Reaping is not visible from the outside, so a get counts as reflecting a delete if it returns nothing
+    /// that was deleted.
     pub fn take_row(&mut self, now_ns: u64) -> Option<OperationRow<'_>> {
         let request = self.finished.take()?;
         let staleness = self.plain_read(&request).map(|returned| {
@@ -36,7 +38,8 @@ impl Clients {
         answer.map(|answer| &answer.siblings)
     }
 
-    /// Measures the staleness of a get that reflects the writes in `shown`. If the key keeps a single value, only writes that started after the returned one was acknowledged count as missed.
+    /// Measures the staleness of a get that reflects the writes in `shown`. If the key keeps a single value,
+    /// only writes that started after the returned one was acknowledged count as missed.
     pub(crate) fn measure_get(
         &mut self,
         request: &FinishedRequest,

@@ -3,9 +3,11 @@
 /// A set of writes of one key. Each write is represented by its index among the writes of the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WriteSet {
-    /// The index before which the run has forgotten all writes. The set says nothing about those, and stores no words for them.
+    /// The index before which the run has forgotten all writes. The set says nothing about those, and stores
+    /// no words for them.
     floor: usize,
-    /// The first words of the bit set, stored inline. Most keys have so few writes that their sets never allocate.
+    /// The first words of the bit set, stored inline. Most keys have so few writes that their sets never
+    /// allocate.
     first: [u64; WriteSet::FIRST_WORDS],
     rest: Vec<u64>,
 }

@@ -59,7 +59,8 @@ impl Tree {
         }
     }
 
-    /// Returns a predicate for whether any current table has a value for a key from before a given batch. An unreadable table is assumed to have one.
+    /// Returns a predicate for whether any current table has a value for a key from before a given batch. An
+    /// unreadable table is assumed to have one.
     pub fn earlier_values(&self) -> impl Fn(&[u8], u64) -> bool {
         let version = self.inner.current_version();
         move |key, sequence| {
@@ -92,7 +93,8 @@ impl Tables {
     }
 }
 
-/// Returns an equivalent range whose bounds are no longer than the longest possible key. `lsm-tree` panics otherwise.
+/// Returns an equivalent range whose bounds are no longer than the longest possible key. `lsm-tree` panics
+/// otherwise.
 fn within_key_limit((from, to): KeyRange) -> KeyRange {
     let cut = |bound: Bound<Vec<u8>>, at_limit: fn(Vec<u8>) -> Bound<Vec<u8>>| match bound {
         Bound::Included(key) | Bound::Excluded(key) if key.len() > KEY_BYTES_MAX => {

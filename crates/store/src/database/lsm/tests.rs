@@ -109,7 +109,8 @@ fn opening_read_only_changes_nothing() {
     }
 }
 
-/// Writes two tables with interleaved keys and damages one. Returns the number of readable keys and the number of gaps.
+/// Writes two tables with interleaved keys and damages one. Returns the number of readable keys and the
+/// number of gaps.
 fn read_after(damage: impl Fn(&mut [u8])) -> (usize, u64) {
     let (dir, tree) = new_tree();
     for table in 0..2 {

@@ -37,7 +37,8 @@ impl Vacancies {
         self.by_start.range::<[u8], _>((Bound::Unbounded, Bound::Included(key))).next_back()
     }
 
-    /// Adds `vacancy`, joining it with those it overlaps. Any that are not valid at `now`, because the clock has gone backwards, are replaced.
+    /// Adds `vacancy`, joining it with those it overlaps. Any that are not valid at `now`, because the clock
+    /// has gone backwards, are replaced.
     pub fn add(&mut self, mut start: Vec<u8>, mut vacancy: Vacancy, now: WallTime) {
         while let Some((other_start, other)) = self.take_overlap(&start, &vacancy.end) {
             if other.since <= now {

@@ -10,7 +10,8 @@ use crate::testing::{memory_directory, new_store, open};
 
 const PARTITIONS: u32 = 4;
 
-/// A key's number, the record to store under it (`None` to remove it), and the number of builder steps to run first.
+/// A key's number, the record to store under it (`None` to remove it), and the number of builder steps to run
+/// first.
 type Commit = (u8, Option<u8>, u8);
 
 fn commit_all(engine: &Engine, commits: &[Commit], mut before_each: impl FnMut(usize)) {

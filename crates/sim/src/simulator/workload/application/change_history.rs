@@ -1,6 +1,7 @@
 //! The history of changes to one data type, for the checkers.
 //!
-//! From the outside, the checkers can follow a counter or a set as long as nothing deletes it. Any other history is opaque to them, and `oracle/change_log.rs` checks its value using the dots.
+//! From the outside, the checkers can follow a counter or a set as long as nothing deletes it. Any other
+//! history is opaque to them, and `oracle/change_log.rs` checks its value using the dots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -38,7 +39,8 @@ impl ChangeHistory {
         }
     }
 
-    /// Adds a change, and returns the range of its entries in the history. `read` is the state whose context the change carries, and when a client last received it.
+    /// Adds a change, and returns the range of its entries in the history. `read` is the state whose context
+    /// the change carries, and when a client last received it.
     pub fn begin(
         &mut self,
         (client, request): (usize, RequestId),
