@@ -13,8 +13,8 @@ if [ ! -d "$(rustc --print target-libdir --target $wasm)" ]; then
   PATH=$target/wasm/rust/bin:$PATH
 fi
 
-# A scenario can come from anybody's link, so the memory has a limit: 1 GiB, of which 8 MiB are the stack. Paths in panic
-# messages must not reveal the directories of the machine that built the page.
+# A scenario can come from anybody's link, so the memory has a limit: 1 GiB, of which 8 MiB are the stack.
+# Paths in panic messages must not reveal the directories of the machine that built the page.
 export RUSTFLAGS="-Clink-arg=--max-memory=1073741824 -Clink-arg=-zstack-size=8388608 --remap-path-prefix=${CARGO_HOME:-$HOME/.cargo}=cargo"
 options=(--package cartwheel-playground --target "$wasm" --target-dir "$target/wasm/build" --locked)
 if [ "${1-}" = clippy ]; then

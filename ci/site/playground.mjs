@@ -1,4 +1,5 @@
-// Puts the simulator into the page that it provides itself: node ci/site/playground.mjs SIMULATOR.wasm OUT.html
+// Puts the simulator into the page that it provides itself: node ci/site/playground.mjs SIMULATOR.wasm
+// OUT.html
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { deflateSync, gzipSync } from "node:zlib";

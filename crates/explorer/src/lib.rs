@@ -1,6 +1,7 @@
 //! The backend of the explorer page, which reruns a scenario with changes.
 //!
-//! It does no I/O. `cartwheel explore` calls it from an HTTP server, and the [`playground`] from a web worker.
+//! It does no I/O. `cartwheel explore` calls it from an HTTP server, and the [`playground`] from a web
+//! worker.
 
 mod changes;
 pub mod playground;

@@ -1,6 +1,7 @@
 //! The explorer inside a browser, where the page also chooses the scenario.
 //!
-//! The playground is a single HTML file that contains the simulator. With a run [pinned](pin) in it, it replays that run and compares its digest.
+//! The playground is a single HTML file that contains the simulator. With a run [pinned](pin) in it, it
+//! replays that run and compares its digest.
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::ScenarioError;
@@ -170,7 +171,8 @@ fn catalog() -> String {
     json!({ "scenarios": Vec::from_iter(scenarios), "flaws": Vec::from_iter(flaws), "build": cartwheel_sim::BUILD }).to_string()
 }
 
-/// Returns a copy of `playground` that replays `setup`, and expects `digest`. Returns `None` if `playground` is some other file.
+/// Returns a copy of `playground` that replays `setup`, and expects `digest`. Returns `None` if `playground`
+/// is some other file.
 pub fn pin(playground: &str, setup: &Setup, digest: &str) -> Option<String> {
     let (before, rest) = playground.split_once(DATA_START)?;
     let (data, after) = rest.split_once("</script>")?;

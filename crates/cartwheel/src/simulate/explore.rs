@@ -39,7 +39,9 @@ pub struct Args {
     save: PathBuf,
     /// Write one HTML file that replays this run offline, instead of starting a server.
     ///
-    /// The file contains the simulator as WebAssembly, the scenario and the expected trace digest. Released binaries include that simulator. For other builds, run `just playground`, and set CARTWHEEL_PLAYGROUND to the file that it writes.
+    /// The file contains the simulator as WebAssembly, the scenario and the expected trace digest. Released
+    /// binaries include that simulator. For other builds, run `just playground`, and set CARTWHEEL_PLAYGROUND
+    /// to the file that it writes.
     #[arg(long, value_name = "FILE.html", conflicts_with_all = ["port", "save"])]
     export: Option<PathBuf>,
 }
@@ -66,19 +68,7 @@ pub fn run(args: Args) -> CommandResult {
         return Err(format!("--save {}: not a directory", args.save.display()).into());
     }
     let listener = server::bind(args.port)?;
-    let report = with_progress(&scenario, |now_ns| {
-        let mut observers = Observers::default();
-        observers.now_ns = Some(now_ns);
-        scenario.run_observed(seed, observers)
-    });
-    check_size(&report)?;
-    let (listed, (_, recording)) = std::thread::scope(|scope| {
-        let listed = scope.spawn(|| scenario.with_listed_faults(seed));
-        let recorded = scenario.run_recorded(seed);
-        (listed.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), recorded)
-    });
-    let faults =
-        listed.fault.iter().map(|fault| json!({ "name": fault_name(fault), "at": fault.at().ns() / 1_000 }));
+    let explorer = open()?;
     let mut page = Vec::new();
     explorer.with_page(|content| content.write(&mut page))?;
     server::serve(listener, explorer, page.into(), args.save)

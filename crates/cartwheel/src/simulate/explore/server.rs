@@ -131,8 +131,8 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
     let bad = |why: String| (StatusCode::BAD_REQUEST, why);
     let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|error| bad(error.to_string()))?;
     let question = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad(error.to_string()))?;
-    let answer = tokio::task::spawn_blocking(move || server.explorer.answer(&name, &question)).await;
+    let answer = tokio::task::spawn_blocking(move || server.answer(&name, &question)).await;
     let answer =
         answer.map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run panicked: {panic}")))?;
-    Ok(("application/json", answer.map_err(bad)?.ok_or_else(missing)?.into()))
+    Ok(("application/json", answer?.into()))
 }

@@ -27,7 +27,7 @@ const STYLE: &str = concat!(include_str!("page/style.css"), include_str!("page/r
 
 /// The script modules, each after those that it imports. They are concatenated into one script, so their
 /// top-level names must be unique.
-const MODULES: [&str; 16] = [
+const MODULES: &[&str] = &[
     include_str!("page/words.js"),
     include_str!("page/dom.js"),
     include_str!("page/run.js"),
@@ -106,7 +106,8 @@ impl Page<'_> {
     }
 }
 
-/// Returns the page with `data` as JSON. `payload` is compressed and in base64: the events of a run, or the simulator.
+/// Returns the page with `data` as JSON. `payload` is compressed and in base64: the events of a run, or the
+/// simulator.
 #[doc(hidden)]
 pub fn with_payload(title: &str, data: &impl Serialize, payload: &str) -> String {
     let mut page = String::new();

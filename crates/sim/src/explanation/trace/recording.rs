@@ -394,7 +394,8 @@ pub(crate) struct FaultTrace {
     pub until_ns: u64,
     /// The affected nodes, numbered from 1.
     pub nodes: Vec<u32>,
-    /// The pairs of groups of nodes between which messages are lost. An empty group stands for all other nodes.
+    /// The pairs of groups of nodes between which messages are lost. An empty group stands for all other
+    /// nodes.
     pub cuts: Vec<[Vec<u32>; 2]>,
 }
 

@@ -1,4 +1,5 @@
-// The page's address, whose fragment holds the run, its changes and the view. Anybody can write one, so every part is untrusted.
+// The page's address, whose fragment holds the run, its changes and the view. Anybody can write one, so every
+// part is untrusted.
 
 /** The parts of the address. They outlive a fragment that the browser refuses to update. */
 export const address = new URLSearchParams(location.hash.slice(1));

@@ -1,4 +1,5 @@
-// The simulator behind the page: the server of `cartwheel explore`, unless the playground replaces it with its own.
+// The simulator behind the page: the server of `cartwheel explore`, unless the playground replaces it with
+// its own.
 
 export const backend = {
   /**

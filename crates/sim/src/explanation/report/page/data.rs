@@ -197,7 +197,8 @@ fn lanes_of(nodes: &[u32]) -> Vec<u32> {
     nodes.iter().map(|number| NodeIndex::from_number(*number).index()).collect()
 }
 
-/// Returns the indexes of the messages of each Merkle exchange that has found differing keys. Most exchanges find none.
+/// Returns the indexes of the messages of each Merkle exchange that has found differing keys. Most exchanges
+/// find none.
 fn useful_exchanges(recording: &Recording) -> Vec<Vec<usize>> {
     let mut running: BTreeMap<(i64, i64), (Option<u32>, Vec<usize>)> = BTreeMap::new();
     let mut useful = Vec::new();
@@ -206,7 +207,10 @@ fn useful_exchanges(recording: &Recording) -> Vec<Vec<usize>> {
         let to = lane_number(recording, message.to);
         match message.kind {
             MessageKind::Compare | MessageKind::Keys => {
-                let partition = message.fields.iter().find_map(|field| match field { Field::Partition(partition) => Some(partition.0), _ => None });
+                let partition = message.fields.iter().find_map(|field| match field {
+                    Field::Partition(partition) => Some(partition.0),
+                    _ => None,
+                });
                 let (current, messages) = running.entry((from, to)).or_default();
                 if std::mem::replace(current, partition) != partition {
                     messages.clear();

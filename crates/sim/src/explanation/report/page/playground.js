@@ -1,4 +1,5 @@
-// The playground: chooses a run, and simulates it in this browser. Choosing another one changes the address and reloads the page.
+// The playground: chooses a run, and simulates it in this browser. Choosing another one changes the address
+// and reloads the page.
 
 import { address, inflate, navigate, packText, unpackText } from "./address.js";
 import { backend, download } from "./backend.js";

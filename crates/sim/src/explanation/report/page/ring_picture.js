@@ -1,4 +1,5 @@
-// Draws the ring at one moment: its partitions, a key's preference list, what each node stores, and the messages in flight.
+// Draws the ring at one moment: its partitions, a key's preference list, what each node stores, and the
+// messages in flight.
 
 import { inFlight, isCut, labelOf, storedOn } from "./ring_story.js";
 

@@ -1,6 +1,7 @@
 // What the ring shows of a run, and how its simulated time maps to playing time.
 //
-// A message takes a millisecond, and then nothing happens for a second. So the ring slows down while messages are in flight, and skips idle time.
+// A message takes a millisecond, and then nothing happens for a second. So the ring slows down while messages
+// are in flight, and skips idle time.
 
 import { lowerBound } from "./run.js";
 

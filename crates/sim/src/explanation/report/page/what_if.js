@@ -1,5 +1,4 @@
-// What-if runs: asks the `cartwheel explore` server to run the scenario with changes, and shows the result
-// next to the original.
+// What-if runs: asks the backend to run the scenario with changes, and shows the result next to the original.
 
 import { address, setAddress } from "./address.js";
 import { backend, download } from "./backend.js";
