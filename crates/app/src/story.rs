@@ -260,9 +260,9 @@ fn options_in_words(op: &ClientOp) -> String {
         ClientOp::Get(options) => {
             (["r", "pr"], [Some(options.r), options.pr], options.n, options.sloppy, false)
         }
-        ClientOp::Put { options: options, .. }
-        | ClientOp::Update { options: options, .. }
-        | ClientOp::Merge { options: options, .. } => (
+        ClientOp::Put { options, .. }
+        | ClientOp::Update { options, .. }
+        | ClientOp::Merge { options, .. } => (
             ["w", "pw"],
             [Some(options.w), options.pw],
             options.n,

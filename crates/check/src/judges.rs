@@ -27,7 +27,7 @@ pub fn judge_guarantees(observations: &Observations) -> Judgement {
     for key in &observations.keys {
         match key.kind {
             KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => {
-                versions::check(&mut checker, key)
+                versions::check(&mut checker, key);
             }
             KeyKind::Counter => data_types::check_counter(&mut checker, key),
             KeyKind::Set => data_types::check_set(&mut checker, key),

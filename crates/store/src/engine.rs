@@ -413,7 +413,7 @@ impl Engine {
         if changes.values().any(|change| change.is_damaged) {
             // The size of a damaged record is unknown, so the totals cannot be adjusted. The next start
             // recounts the hints.
-            batch.remove(Keyspace::Meta, HINT_TOTALS)
+            batch.remove(Keyspace::Meta, HINT_TOTALS);
         } else {
             self.update_hint_totals(&mut batch, changes)?;
         }

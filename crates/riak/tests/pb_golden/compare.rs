@@ -60,7 +60,7 @@ impl ReplacedValues {
     pub fn comparable(&mut self, code: u8, theirs: &Bytes, ours: &Bytes) -> (String, String) {
         match code {
             code::ERROR_RESP => format_each(theirs, ours, |response: &mut RpbErrorResp| {
-                response.errmsg = join_lines(&response.errmsg)
+                response.errmsg = join_lines(&response.errmsg);
             }),
             code::GET_SERVER_INFO_RESP => {
                 format_each(theirs, ours, |response: &mut RpbGetServerInfoResp| clear(&mut response.node))

@@ -1,11 +1,14 @@
 //! Tests the verdicts of small runs, in which at most one thing goes wrong.
 
+use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::shrink::Failure;
 use cartwheel_sim::replay::Question;
 use cartwheel_sim::report::Exemption;
 use cartwheel_sim::scenario::Span;
+
+use crate::support::load;
 
 fn scenario(times: &str, tables: &str) -> Scenario {
     let text = format!("name = \"small\"\nabout = \"\"\n{times}\n[cluster]\nnodes = 3\n{tables}");
@@ -103,13 +106,11 @@ fn a_replay_can_stop_in_the_phase_of_rest() {
     assert!(!situation.is_over);
 }
 
-/// An operator activates a bucket type that nobody creates. A run with too little time would also fail, but
-/// for a different reason.
+/// With this bug the nodes never agree. A run with too little time would also fail, but for a different reason.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_shrunk_run_fails_although_it_has_enough_time() {
-    let activate = "[[fault]]\nset_type = { at = \"1s\", node = 1, name = \"none\", step = \"activate\" }";
-    let failing = scenario("duration = \"3s\"\nsettle = \"30s\"", &format!("{CARTS}{activate}"));
+    let failing = load("museum/incarnation-from-clock.toml").with_flaw(Some(Flaw::IncarnationFromClock));
     let shrunk = failing.shrink_failure(1, &|| true).expect("the run fails");
     let with_time = Scenario { settle: failing.settle, ..shrunk.scenario.clone() };
     assert_eq!(Failure::of(&with_time.run(shrunk.report.seed)), Some(shrunk.failure));

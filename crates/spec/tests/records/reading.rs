@@ -15,7 +15,7 @@ pub fn of(state: &Siblings) -> Reading {
     match value.state() {
         State::Counter(counter) => whole.sum = counter.value(),
         State::Set(_) | State::GSet(_) => {
-            whole.elements = value.elements().map(|element| text(element.0)).collect()
+            whole.elements = value.elements().map(|element| text(element.0)).collect();
         }
         State::Hll(hll) => {
             whole.elements =
@@ -33,7 +33,7 @@ fn add_fields(reading: &mut Reading, outer: &Path, map: &Map) {
         match &entry.value {
             FieldValue::Counter(counter) => content.sum = counter.value(),
             FieldValue::Register(register) => {
-                content.elements.extend(register.value().map(|value| text(value)))
+                content.elements.extend(register.value().map(|value| text(value)));
             }
             FieldValue::Flag(flag) => content.elements.extend(flag.is_on().then(|| FLAG_IS_ON.into())),
             FieldValue::Set(set) => content.elements.extend(set.elements().map(|element| text(element))),

@@ -123,7 +123,7 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
         let opened = Store::open(dir.path(), &identity()).expect("opening does not read data blocks");
         let (sender, done) = mpsc::channel();
         let store_that_fails = opened.start(PARTITIONS, move |done| {
-            done.into_iter().for_each(|completion| drop(sender.send(completion)))
+            done.into_iter().for_each(|completion| drop(sender.send(completion)));
         });
         let is_reported = done.iter().any(|completion| completion == StorageCompletion::SyncFailed);
         assert!(is_reported, "the scrub finds damage that no request has read");

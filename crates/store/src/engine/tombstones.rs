@@ -32,7 +32,7 @@ impl Engine {
             Ok(0) => {}
             Ok(found) => tracing::info!(found, "built the tombstone index"),
             Err(error) => {
-                tracing::error!(%error, "the tombstone index is incomplete; unindexed tombstones are kept")
+                tracing::error!(%error, "the tombstone index is incomplete; unindexed tombstones are kept");
             }
         }
     }

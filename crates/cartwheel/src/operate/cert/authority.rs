@@ -211,7 +211,7 @@ mod tests {
             ),
             (
                 foreign_authority(|params| {
-                    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]
+                    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
                 }),
                 "a",
                 "servers",

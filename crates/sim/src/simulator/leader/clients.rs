@@ -52,7 +52,7 @@ impl Run<'_> {
         if !self.is_fault_phase() && !self.clients.has_late_visit(client, self.now_ns) {
             let observer = &mut self.observers.on_operation;
             return self.clients.end_visits(client, self.now_ns, &mut |row| {
-                observer.iter_mut().for_each(|observe| observe(row))
+                observer.iter_mut().for_each(|observe| observe(row));
             });
         }
         let ask = self.clients.begin(client, self.now_ns);

@@ -176,7 +176,7 @@ impl Run<'_> {
             Message::Forward { call, request } => {
                 let reads = self.scenario.further.cluster.leader_reads.unwrap_or_default();
                 self.step(node, group, |replica| {
-                    replica.on_request(Waiter { router: from, call, request }, reads)
+                    replica.on_request(Waiter { router: from, call, request }, reads);
                 });
             }
             Message::Answer { call, outcome, ballot, .. } => {
@@ -189,7 +189,7 @@ impl Run<'_> {
                 }
             }
             Message::StillLeader(question) => {
-                self.step(node, group, |replica| replica.on_confirmation(from, question))
+                self.step(node, group, |replica| replica.on_confirmation(from, question));
             }
             Message::Elected(ballot) => self.learn_leader(node, group, ballot),
         }

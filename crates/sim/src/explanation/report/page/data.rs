@@ -218,7 +218,7 @@ fn useful_exchanges(recording: &Recording) -> Vec<Vec<usize>> {
                 messages.push(index);
             }
             MessageKind::Differ if message.fields.iter().any(|field| matches!(field, Field::Count(0))) => {
-                drop(running.remove(&(to, from)))
+                running.remove(&(to, from));
             }
             MessageKind::Differ => running.entry((to, from)).or_default().1.push(index),
             MessageKind::KeysDiffer => {
