@@ -43,6 +43,14 @@ swarm seeds="0..100" *options:
 dist:
     ci/dist.sh
 
+# Build target/playground.html, the simulator in one web page.
+playground:
+    ci/playground.sh
+
+# Build target/site: the manual, the API docs and the playground.
+site:
+    ci/site.sh
+
 # Run the cart scenario and the swarms with many seeds, and the other scenarios with a few.
 fuzz seeds="0..1000":
     ci/fuzz.sh {{seeds}}
@@ -82,11 +90,17 @@ bench-page:
     npm install --silent --no-package-lock --prefix ci
     node ci/pages/bench.mjs
 
+# Measure how soon the playground plays, and its CPU time beside the native binary's (docs/lab/playground.md).
+bench-playground: playground
+    cargo build --release
+    npm install --silent --no-package-lock --prefix ci
+    node ci/site/speed.mjs
+
 # Run everything that CI runs for each change.
 ci:
     .ci/run
 
-# Run CI, and then the checks that take too long for it: the slow tests of the libraries, the other workspaces, all pages of the manual, the examples, the release build, more seeds, madsim, the benchmark, damaged disks, longer schedules, digests as wasm32, Prometheus, Riak's clients, the papers, and the distributed binary.
+# Run CI, and then the checks that take too long for it. CONTRIBUTING.md lists them.
 ci-full $CARGO_INCREMENTAL="0":
     .ci/run
     ci/second-tier.sh libraries
@@ -108,7 +122,9 @@ ci-full $CARGO_INCREMENTAL="0":
     ci/one-fault.sh
     ci/slow_links.py target/release/cartwheel
     TEST_TIME_LIMIT=1h CARTWHEEL_DEVIATIONS=3 {{optimized}} --test stories -- --include-ignored schedules::
-    ci/wasm.sh
+    ci/playground.sh clippy
+    ci/site.sh
+    CARTWHEEL_BINARY=target/release/cartwheel node --test --test-timeout=1200000 ci/site/site.test.mjs
     ci/prometheus.sh
     conformance/run.sh
     cargo run --release --locked -- paper all

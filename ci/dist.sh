@@ -75,17 +75,22 @@ train() {
   profile=$work/$(cksum <"$work/merged" | cut -d ' ' -f 1).profdata
   mv "$work/merged" "$profile"
   rm -r "$work/raw" "$work/nodes"
+  step "the playground, for \`explore --export\`"
+  ci/playground.sh >&2
+  export CARTWHEEL_EMBED_PLAYGROUND=$target/playground.html
 }
 
 check() { # check BINARY
   [[ $("$1" --version) == *"(${CARTWHEEL_COMMIT:0:10})" ]] || fail "$1 does not name the commit ${CARTWHEEL_COMMIT:0:10}"
   "$1" fuzz --seeds 0..500 --digests 2>/dev/null | cmp ci/digests.txt - || fail "$1 gives other digests than ci/digests.txt"
+  CARTWHEEL_PLAYGROUND= "$1" explore lesson-hints --export "$target/dist-export.html" >/dev/null || fail "$1 has no playground"
 }
 
 case ${1-} in
   train)
     train
-    printf '%s\n' "RUSTFLAGS=${RUSTFLAGS-} -Cprofile-use=$profile" "CFLAGS=$CFLAGS"
+    printf '%s\n' "RUSTFLAGS=${RUSTFLAGS-} -Cprofile-use=$profile" "CFLAGS=$CFLAGS" \
+      "CARTWHEEL_EMBED_PLAYGROUND=$CARTWHEEL_EMBED_PLAYGROUND"
     ;;
   check) check "${2:?which binary?}" ;;
   "")

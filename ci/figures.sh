@@ -7,6 +7,7 @@ cargo build --release --locked
 cargo run --release --locked -p cartwheel-sim --example handoff_storm
 npm install --silent --no-package-lock --prefix ci
 node ci/pages/pictures.mjs
+node ci/pages/animation.mjs
 node ci/pages/status_picture.mjs
 PATH=$(realpath "${CARGO_TARGET_DIR:-target}")/release:$PATH
 cd docs/figures

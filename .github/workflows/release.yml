@@ -33,7 +33,7 @@ jobs:
           # The container below could not run the build scripts that this machine compiles.
           CARGO_TARGET_DIR: target/training
         run: |
-          rustup toolchain install 1.95 --profile minimal --component llvm-tools
+          rustup toolchain install 1.95 --profile minimal --component llvm-tools --target wasm32-unknown-unknown
           rustup default 1.95
           ci/dist.sh train >>"$GITHUB_ENV"
       # On Linux, this builds in a container with glibc 2.28, so that the binary runs on older systems too.
@@ -43,7 +43,7 @@ jobs:
           target: ${{ matrix.target }}
           rust-toolchain: "1.95"
           manylinux: "2_28"
-          docker-options: -e CARTWHEEL_COMMIT -e RUSTFLAGS -e CFLAGS
+          docker-options: -e CARTWHEEL_COMMIT -e CARTWHEEL_EMBED_PLAYGROUND -e RUSTFLAGS -e CFLAGS
           args: --profile dist --locked --out dist
       - name: Test the wheel
         run: |

@@ -10,7 +10,7 @@ import puppeteer from "puppeteer-core";
 
 /** @import { Page } from "puppeteer-core" */
 
-const BINARY = resolve(process.env.CARTWHEEL_BINARY ?? join(process.env.CARGO_TARGET_DIR ?? "target", "release/cartwheel"));
+export const BINARY = resolve(process.env.CARTWHEEL_BINARY ?? join(process.env.CARGO_TARGET_DIR ?? "target", "release/cartwheel"));
 const places = (process.env.PATH ?? "").split(delimiter).flatMap((folder) => ["chromium", "google-chrome"].map((name) => join(folder, name)));
 const executablePath = places.find(existsSync);
 if (!executablePath) throw new Error("No browser is on the PATH. Install chromium.");
@@ -47,17 +47,20 @@ export async function serve(address, ...args) {
 /** @param {...string} args */
 export const explore = (...args) => serve(/http:\S+/, "explore", ...args);
 
-/** Opens a page, and collects its script errors in `errors`. @param {string} address */
-export async function open(address, { width = 1440, height = 900, theme = "light", scale = 1 } = {}) {
+/** Opens a page, and collects its script errors and its requests. @param {string} address */
+export async function open(address, { width = 1440, height = 900, theme = "light", scale = 1, isAwaited = true } = {}) {
   const page = await browser.newPage();
   /** @type {unknown[]} */
   const errors = [];
   page.on("pageerror", (error) => errors.push(error));
+  /** @type {string[]} */
+  const requests = [];
+  page.on("request", (request) => requests.push(request.url()));
   await page.setViewport({ width, height, deviceScaleFactor: scale });
   await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: theme }]);
   await page.goto(address);
-  await page.waitForSelector("body[data-ready]");
-  return { page, errors };
+  if (isAwaited) await page.waitForSelector("body[data-ready]", { timeout: 120_000 });
+  return { page, errors, requests };
 }
 
 /** Presses keys, waiting for a redraw after each. @param {Page} page @param {...import("puppeteer-core").KeyInput} keys */

@@ -16,5 +16,5 @@ await press(page, "Shift");
 await page.screenshot({ path: "docs/figures/what-if.png" });
 
 cartwheel("sim", "run", "shopping-cart", "--seed", "42", "--report", "run.html");
-await (await open(`file://${work}/run.html`, { height: 800 })).page.screenshot({ path: "docs/figures/report.png" });
+await (await open(`file://${work}/run.html#view=timeline`, { height: 800 })).page.screenshot({ path: "docs/figures/report.png" });
 await close();

@@ -27,6 +27,8 @@ test("a passing run is small, opens on its faults, and shows arrows on request",
   assert.ok(statSync(`${work}/green.html`).size <= 2_000_000);
   const { page, errors } = await open(`file://${work}/green.html`);
   assert.match(await textOf(page, "#why"), /What happened.*3\.000 s n2 crashes/);
+  await checkLayouts(page, "green-ring");
+  await press(page, "v", "Escape");
   assert.match(await textOf(page, "#caption"), /ribbon/);
   await checkLayouts(page, "green");
   await press(page, "/");
@@ -34,7 +36,7 @@ test("a passing run is small, opens on its faults, and shows arrows on request",
   await press(page, "Enter", "Escape", "o");
   assert.match(await textOf(page, "#details"), /put.*w2000/);
   assert.match(await textOf(page, "#caption"), /A square is.*Hidden: \d+ clients/);
-  assert.match(await textOf(page, "#ring-says"), /Homes: n\d n\d n\d\. Fallbacks: n\d n\d\./);
+  assert.match(await textOf(page, "#ring-says"), /Primary replicas: n\d n\d n\d\. Fallbacks: n\d n\d\./);
   await press(page, "Enter");
   const details = await textOf(page, "#details");
   assert.match(details, /s at n\d/);
@@ -98,6 +100,29 @@ test("a changed run survives a reload, and a repeated change is reported", async
   assert.match(await textOf(page, "#status"), /already has this change/);
   await press(page, "u");
   await page.waitForSelector("#comparison[hidden]");
+  assert.deepEqual(errors, []);
+});
+
+test("by keyboard, the ring steps, plays, crashes a node and cuts a link", async () => {
+  const { page, errors } = await open(`${await explore("lesson-hints")}#time=1`);
+  for (let step = 0; !/hint for n3/.test(await textOf(page, "#scene")); step += 1) {
+    assert.ok(step < 30, "no fallback stores a hint");
+    await press(page, "ArrowRight");
+  }
+  assert.match(await textOf(page, "#scene"), /n3 primary \ddown/);
+  await page.focus("[aria-label='Crash n2']");
+  await press(page, "Enter");
+  await waitFor(page, "#ring-status", "now plays run B: n2 crashes at 1.");
+  await page.focus("[aria-label='Cut the link between n1 and n4']");
+  await press(page, " ");
+  await waitFor(page, "#ring-status", "n1-n4 is cut");
+  await press(page, "ArrowRight");
+  assert.equal((await page.$$("#scene .link.cut")).length, 1);
+  assert.match(await textOf(page, "#scene"), /n2 primary \d[^n]*down/);
+  await page.select("#speed", "16");
+  await press(page, "p");
+  await page.waitForFunction(() => /Play/.test(document.querySelector("#play").textContent));
+  assert.match(await textOf(page, "#scene"), /n3 primary \d\[w1\]/);
   assert.deepEqual(errors, []);
 });
 

@@ -9,7 +9,8 @@ RUN apk add --no-cache bash gcc musl-dev
 WORKDIR /src
 COPY . .
 # This toolchain links statically against musl, for Docker's target platform.
-RUN if [ "$PROFILE" = dist ]; then rustup component add llvm-tools && ci/dist.sh; else cargo build --release --locked; fi \
+RUN if [ "$PROFILE" = dist ]; then rustup component add llvm-tools && rustup target add wasm32-unknown-unknown \
+    && apk add --no-cache coreutils nodejs && ci/dist.sh; else cargo build --release --locked; fi \
     && cp "target/$PROFILE/cartwheel" /cartwheel \
     && mkdir -p /empty/data
 

@@ -10,7 +10,7 @@ fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios")
 }
 
-fn load(name: &str) -> Scenario {
+pub fn load(name: &str) -> Scenario {
     Scenario::load(&directory().join(name)).unwrap_or_else(|error| panic!("{error}"))
 }
 

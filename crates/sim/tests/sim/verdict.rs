@@ -8,7 +8,7 @@ use cartwheel_sim::replay::Question;
 use cartwheel_sim::report::Exemption;
 use cartwheel_sim::scenario::Span;
 
-use crate::support::load;
+use crate::scenarios::load;
 
 fn scenario(times: &str, tables: &str) -> Scenario {
     let text = format!("name = \"small\"\nabout = \"\"\n{times}\n[cluster]\nnodes = 3\n{tables}");

@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Builds the static site in target/site: the manual, the API docs and the playground. Needs Node, and installs
+# mdBook with micromamba if it is missing.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+site=$target/site
+
+PATH=$PATH:$target/mdbook/bin
+if ! command -v mdbook >/dev/null; then
+  command -v micromamba >/dev/null || { echo "mdBook is missing; run: cargo install mdbook --locked"; exit 1; }
+  micromamba create -y -q -p "$target/mdbook" -c conda-forge mdbook=0.5
+fi
+
+rm -rf "$site" "$target/book" "$target/doc"
+node ci/site/book.mjs "$target/book"
+mdbook build "$target/book" --dest-dir "$site"
+
+cargo doc --no-deps --locked --features cartwheel-client/testing \
+  -p cartwheel-client -p cartwheel-app -p cartwheel-sim -p cartwheel-core -p cartwheel-check
+cp -r "$target/doc" "$site/api"
+echo '<!doctype html><meta http-equiv="refresh" content="0; url=../more.html">' >"$site/api/index.html"
+
+ci/playground.sh
+cp "$target/playground.html" "$site"
+node ci/site/links.mjs "$site"
+echo "the site is in $site"
