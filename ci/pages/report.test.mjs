@@ -70,7 +70,7 @@ test("by keyboard, the fault is taken away, nothing is lost, and the saved run r
   assert.match(await textOf(page, "#details"), /n1 loses 1 record/);
   await press(page, "x");
   assert.match(await waitFor(page, "#status", "first differ"), /at 4\.00/);
-  assert.match(await textOf(page, "#badges"), /A ✗ 1 of 4 .* lost.*B ✓ all 4 /);
+  assert.match(await textOf(page, "#badges"), /A ✗ 1 of 4 .* lost.*B ✓ 4 acknowledged writes, none lost/);
   await press(page, "d", "s");
   const replay = /cartwheel (sim run .*)/.exec(await waitFor(page, "#status", "saved"))[1];
   const report = JSON.parse(cartwheel(...replay.split(" "), "--json"));
