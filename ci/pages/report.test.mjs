@@ -110,10 +110,10 @@ test("by keyboard, the ring steps, plays, crashes a node and cuts a link", async
     await press(page, "ArrowRight");
   }
   assert.match(await textOf(page, "#scene"), /n3 primary \ddown/);
-  await page.focus("[aria-label='Crash n2']");
+  await page.$eval("[aria-label='Crash n2']", (target) => target.focus());
   await press(page, "Enter");
   await waitFor(page, "#ring-status", "now plays run B: n2 crashes at 1.");
-  await page.focus("[aria-label='Cut the link between n1 and n4']");
+  await page.$eval("[aria-label='Cut the link between n1 and n4']", (target) => target.focus());
   await press(page, " ");
   await waitFor(page, "#ring-status", "n1-n4 is cut");
   await press(page, "ArrowRight");

@@ -1,4 +1,5 @@
-// Fails if a page of the site has a broken link, or loads anything from another host: node ci/site/links.mjs SITE_DIR
+// Fails if a page of the site has a broken link, or loads anything from another host: node ci/site/links.mjs
+// SITE_DIR
 
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
@@ -11,9 +12,11 @@ const anchors = new Map();
 /** Returns a page without the contents of its scripts. @param {string} page */
 const markupOf = (page) => readFileSync(page, "utf8").replace(/(<script\b[^>]*>)[\s\S]*?<\/script>/g, "$1");
 
-/** @param {string} page @param {string} anchor */
+/** @param {string} page @param {string} anchor @returns {boolean | undefined} */
 function hasAnchor(page, anchor) {
   if (!anchors.has(page)) anchors.set(page, new Set([...markupOf(page).matchAll(/\sid="?([^"\s>]+)/g)].map(([, id]) => decodeURIComponent(id))));
+  const [, redirect] = /http-equiv="refresh" content="0;URL=([^"]*)/.exec(readFileSync(page, "utf8").slice(0, 500)) ?? [];
+  if (redirect) return hasAnchor(join(dirname(page), redirect), anchor);
   // Scripts interpret the fragments of the playground, and ranges of lines in rustdoc's source pages.
   return page.endsWith("playground.html") || /^\d+-\d+$/.test(anchor) || anchors.get(page)?.has(anchor);
 }

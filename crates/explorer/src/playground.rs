@@ -4,10 +4,10 @@
 //! replays that run and compares its digest.
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::ScenarioError;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::report::page::{self, events_json};
 use cartwheel_sim::scenario::PlantedBug;
+use cartwheel_sim::{ScenarioError, swarm};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -124,6 +124,8 @@ impl Playground {
         Ok(match name.as_str() {
             "page" => json!(empty_page()).to_string(),
             "catalog" => catalog(),
+            // For the test that digests do not depend on the word size.
+            "swarm" => json!(swarm::file(question.seed).run(question.seed).trace_digest).to_string(),
             "check" => {
                 let (scenario, seed) = setup.parse()?;
                 json!({ "seed": seed.to_string(), "seconds": scenario.duration.ns() as f64 / 1e9 })

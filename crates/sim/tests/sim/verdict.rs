@@ -106,7 +106,8 @@ fn a_replay_can_stop_in_the_phase_of_rest() {
     assert!(!situation.is_over);
 }
 
-/// With this bug the nodes never agree. A run with too little time would also fail, but for a different reason.
+/// With this bug the nodes never agree. A run with too little time would also fail, but for a different
+/// reason.
 #[test]
 #[ignore = "second tier: slow"]
 fn a_shrunk_run_fails_although_it_has_enough_time() {

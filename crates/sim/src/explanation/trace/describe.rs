@@ -228,6 +228,7 @@ fn event_in_words(event: &Event) -> String {
         Event::SloppyWrite { .. } => "meets W with a fallback".into(),
         Event::HintStored { home, .. } => format!("has synced a hint for {home}"),
         Event::HintDelivered { home, .. } => format!("has delivered a hint to {home}"),
+        Event::HintRefused { home, .. } => format!("stores no hint for {home}"),
         Event::SiblingsRead { count, .. } => format!("reads {count} siblings"),
         Event::ReadRepair { node, .. } => format!("repairs {node} after a read"),
         Event::AntiEntropyRepair { peer, .. } => format!("finds that {peer} has a different state"),

@@ -4,7 +4,7 @@ import { placeOfKey } from "./diagram.js";
 import { button, byId, definitions, element, table } from "./dom.js";
 import { chooseKey, follow } from "./moves.js";
 import { lowerBound } from "./run.js";
-import { moment, state } from "./state.js";
+import { state } from "./state.js";
 import { duration, seconds } from "./words.js";
 
 /** @import { Run, Step } from "./run.js" */

@@ -78,7 +78,7 @@ function drawPartitions({ run }, { owners }, partition) {
     parts.push(svg("path", { d: path, class: isOfKey ? "partition of-key" : "partition", style: `stroke: ${colourOf(owner)}` }));
     const middle = (first + stride / 2) / owners.length;
     if (owners.length <= 32) parts.push(svgText(run.lanes[owner], onCircle(middle, RING_RADIUS), isOfKey ? "inverse" : ""));
-    if (isOfKey) parts.push(svgText("key", onCircle(middle, RING_RADIUS - 30), "strong"));
+    if (isOfKey) parts.push(svgText("key", onCircle(middle, RING_RADIUS - 28), "strong"));
   }
   return parts;
 }

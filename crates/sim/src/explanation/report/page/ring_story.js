@@ -23,7 +23,7 @@ import { lowerBound } from "./run.js";
 const MESSAGE_SECONDS = 1.1;
 const GAP_SECONDS_MAX = 1.3;
 const LEAD_IN_SECONDS = 0.5;
-const NODE_EVENTS = new Set(["fault", "up", "down"]);
+const NODE_EVENTS = new Set(["fault", "up", "down", "peace"]);
 
 /** Returns the key with the most requests, or an empty string if there are none. @param {Run} run */
 export function busiestKey(run) {
@@ -36,12 +36,14 @@ export function busiestKey(run) {
 /** Returns whether any node has ever stored `key`. @param {Run} run @param {string} key */
 export const isStored = (run, key) => run.all.steps.some((step) => step.siblings >= 0 && step.keys[0] === key);
 
-/** Routine traffic is left out: Merkle exchanges that find nothing, answered probes, and gossip without news. @param {Message} message @param {string} key @param {boolean} hasGossip */
-function isWorthShowing(message, key, hasGossip) {
-  if (message.talk === "membership") {
-    return hasGossip && (message.kind === "gossip-state" || (message.kind === "swim" && message.fate !== "heard"));
-  }
-  return (message.repairs ?? message.keys).includes(key);
+/**
+ * Routine traffic is left out: Merkle exchanges that find nothing, answered probes, and gossip without news.
+ * @param {Message} message @param {string} key @param {Set<string> | undefined} news The nodes and times at which gossip had an effect.
+ */
+function isWorthShowing(message, key, news) {
+  if (message.talk !== "membership") return (message.repairs ?? message.keys).includes(key);
+  if (!news) return false;
+  return message.kind === "swim" ? message.fate !== "heard" : message.kind === "gossip-state" && news.has(`${message.to} ${message.heard}`);
 }
 
 /** @param {Run} run @param {string} key @param {boolean} hasGossip @returns {Story} */
@@ -49,7 +51,8 @@ export function storyOf(run, key, hasGossip) {
   // The nodes' greetings at the start would delay the first request.
   const start = Math.min(run.all.requests.find((request) => request.keys[0] === key)?.began ?? Infinity, run.faults[0]?.at ?? Infinity);
   const begin = Number.isFinite(start) ? start : run.begin;
-  const messages = run.all.messages.filter((message) => message.sent >= begin && isWorthShowing(message, key, hasGossip));
+  const news = hasGossip ? new Set(run.all.steps.filter((step) => step.what === "note").map((step) => `${step.lane} ${step.at}`)) : undefined;
+  const messages = run.all.messages.filter((message) => message.sent >= begin && isWorthShowing(message, key, news));
   const shown = new Set(messages);
   /** @param {Step} step */
   const isNoteShown = (step) => step.keys.includes(key) || NODE_EVENTS.has(step.what) || (hasGossip && step.what === "note" && !step.keys.length);
@@ -132,6 +135,7 @@ export function labelOf({ kind, text }) {
 /** Describes an event in a sentence. Arrivals get none, because the picture shows them. @param {Run} run @param {Step} step */
 export function narrate(run, { what, message, lane, text, seq }) {
   if (what === "fault") return run.faults.find((fault) => fault.seq === seq)?.name ?? text;
+  if (what === "peace") return "The clients stop, and the simulator reads every key to check it.";
   if (!message) return `${run.lanes[lane]} ${text.replace(/ as n\S+:\d+/, "")}`;
   const fate = message.fate === "lost" || message.fate === "unheard" ? " (lost)" : "";
   return what === "send" ? `${run.lanes[message.from]} → ${run.lanes[message.to]}: ${labelOf(message)}${fate}` : "";
