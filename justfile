@@ -163,7 +163,7 @@ real *options='whole':
 one-fault *old_binary:
     ci/one-fault.sh {{old_binary}}
 
-# Fuzz a decoder: hello, peer_frames, message, http, pb, cluster or security_file. Needs `cargo install cargo-fuzz`.
+# Fuzz a decoder: hello, peer_frames, link, message, http, pb, cluster or security_file. Needs `cargo install cargo-fuzz`.
 fuzz-bytes target="message" seconds="60":
     cd fuzz && cargo fuzz run --sanitizer none {{target}} -- -max_total_time={{seconds}}
 

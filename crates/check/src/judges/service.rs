@@ -28,7 +28,7 @@ pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement
             }
         }
     }
-    let why = (gets.cases == 0).then_some("no get could reach enough nodes");
+    let why = (gets.cases == 0).then_some("no get was sent while enough nodes were reachable");
     let readable = gets.ruling(why, &mut judgement);
     let recovers = check_loads(log, &mut judgement);
     judgement.service = [(Service::Readable, readable), (Service::Recovers, recovers)].into();

@@ -145,8 +145,9 @@ impl Puts {
                 put.count_copy(me, from);
                 put.slots.record_stored(from);
             }
-            // The write was sent before tombstones were reaped. Resend it under the new fence, unless this
-            // node could not adopt that fence because its own disk may be stale.
+            // The fence is a cluster-wide number that rises before tombstones are reaped. Replicas reject
+            // writes with a lower one, which could restore a deleted value. Resend with the new number,
+            // unless this node has refused it because its own disk may be a stale copy.
             Err(ReplicaError::Fenced(fence)) => {
                 if let Some(hint_home) =
                     put.slots.pending_write(from).filter(|_| cx.env.cluster.fence >= fence)
@@ -171,6 +172,9 @@ impl Puts {
         let later_context = if cx.has(Flaw::ContextOfLaterWrites) { self.latest_context(op) } else { None };
         let Some(put) = self.running.get_mut(&op) else { return };
         if put.is_met() && !put.callers.is_empty() {
+            // Two cases wait although W is met. A write that only this node has waits until the node has
+            // saved that it accepts such writes. A delete waits for replicas that were promised to miss no
+            // deletes for a while (a lease).
             let is_only_copy = put.tally.by() == [cx.me()];
             if (is_only_copy && cx.startup.holds_back_unreplicated_writes()) || put.awaits_lease_holder(cx) {
                 return;

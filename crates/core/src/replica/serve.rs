@@ -107,6 +107,9 @@ impl ReplicaServer {
     }
 
     /// Acknowledges a write. Call this only when the state is durable.
+    ///
+    /// Both replies count towards W. `Held` also says how much this node's store contains (its mark), so that
+    /// peers can tell it after a restart if it has lost data.
     pub fn on_write_durable(cx: &mut Cx, from: NodeId, op: OpId) {
         match cx.startup.own_mark() {
             Some(mark) => cx.send(from, Message::Replica(ReplicaMessage::Held { op, mark })),

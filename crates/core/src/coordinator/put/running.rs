@@ -87,9 +87,9 @@ impl Put {
         let now = cx.time();
         let mut placement = cx.placement(&request.key, needs.n);
         let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
-        // After a cancelled raise of N, a put can need more copies than its key has homes. The next nodes in
-        // the list then complete a second set, and hand their copies off later. They are fallbacks, so this
-        // only works if the put does not need them as homes.
+        // During a ring change, a put needs a quorum in two sets of homes: the old ones, which serve reads,
+        // and the new (joint) ones. If a raise of N was cancelled, a put can still need the larger quorum.
+        // The homes and the next fallbacks then act as the second set, unless PW rules out fallbacks.
         if needs.total > cx.n() && needs.homes_min() <= cx.n() && placement.joint.is_none() {
             placement.joint = Some(placement.list.with_homes(needs.n));
             n_of_sets = [cx.n(), needs.n];

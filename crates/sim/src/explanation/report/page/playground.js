@@ -32,6 +32,8 @@ const pristinePage = /** @type {HTMLElement} */ (document.documentElement.cloneN
 const simulators = [];
 /** The duration of the scenario, in seconds. */
 let scenarioSeconds = 0;
+/** Whether leaving the page would lose text in the editor. */
+let hasUnsavedText = false;
 
 function showProgress() {
   const busy = simulators.find((simulator) => simulator.jobs.length);
@@ -76,17 +78,27 @@ function createForm(catalog) {
   byId("scenario").onchange = () => {
     const chosen = catalog.scenarios.find((each) => each.name === field("scenario").value);
     if (!chosen) return showEditor(true);
+    if (hasUnsavedText && !confirm("Replace the scenario that you have edited?")) return void (field("scenario").value = "");
+    hasUnsavedText = false;
     // A scenario of the museum is made for the planted bug with its name.
     fillForm(catalog, { text: chosen.text, seed: "", flaw: catalog.flaws.includes(chosen.name) ? chosen.name : "" });
     showProblem();
   };
-  byId("text").addEventListener("input", () => (field("scenario").value = ""));
+  byId("text").addEventListener("input", () => {
+    field("scenario").value = "";
+    hasUnsavedText = true;
+  });
+  addEventListener("beforeunload", (event) => hasUnsavedText && event.preventDefault());
   const check = () => simulators[0].ask({ name: "check", setup: setupOfForm() });
   startEditor(check);
   byId("setup").onsubmit = (event) => {
     event.preventDefault();
     stopSimulators();
-    check().then(async () => navigate(await addressOf(catalog, setupOfForm())), showFailure);
+    check().then(async () => {
+      const parts = await addressOf(catalog, setupOfForm());
+      hasUnsavedText = false;
+      navigate(parts);
+    }, showFailure);
   };
   byId("stop").onclick = stopSimulators;
   byId("manual").hidden = location.protocol === "file:";

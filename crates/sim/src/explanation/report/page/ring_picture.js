@@ -12,6 +12,7 @@ const CENTRE = 280;
 const RING_RADIUS = 250;
 const CARD = { width: 116, height: 66 };
 const CARDS_MAX = 7;
+const VERSIONS_LENGTH_MAX = 10;
 const MOVING_MAX = 40;
 const NODE_COLOURS = ["replica", "other", "anti-entropy", "forward", "reap", "membership", "trees"];
 /** @type {Point[]} */
@@ -90,11 +91,13 @@ function drawNode(story, lane, [x, y], time, { homes, fallbacks }) {
   const role = homes.includes(lane) ? "primary" : fallbacks.includes(lane) ? "fallback" : "";
   const rank = role ? `${role} ${(role === "primary" ? homes : fallbacks).indexOf(lane) + 1}` : "";
   const { versions, siblings, hints, isInDoubt } = storedOn(story, lane, time);
-  const note = isDown ? "down" : isInDoubt ? "disk fault" : hints ? `hint for ${hints}` : siblings > 1 ? `${siblings} siblings` : "";
+  const count = siblings > 1 ? `${siblings} siblings` : "";
+  const fits = versions.length <= VERSIONS_LENGTH_MAX;
+  const note = isDown ? "down" : isInDoubt ? "may be lost" : hints ? `hint for ${hints}` : fits ? count : "";
   return [
     svgCard([x, y], { class: `card ${role} ${isDown ? "down" : ""}`, style: role ? `stroke: ${colourOf(lane)}` : "" }),
     svg("text", { x, y: y - 19 }, svg("tspan", { class: "strong" }, run.lanes[lane]), svg("tspan", { class: "small" }, rank && ` ${rank}`)),
-    svgText(isInDoubt ? "?" : shorten(versions, 13), [x, y + 1], "strong"),
+    svgText(isInDoubt ? "?" : fits ? versions : count || shorten(versions, VERSIONS_LENGTH_MAX), [x, y + 1], "strong"),
     svgText(shorten(note, 14), [x, y + 20], "warning"),
   ];
 }
@@ -134,7 +137,8 @@ export function drawScene(story, layout, time) {
   const partition = ring?.partitions[run.keys.indexOf(key)];
   const list = (partition === undefined ? undefined : ring?.lists[partition]) ?? { homes: [], fallbacks: [] };
   const links = pairsOf(layout).map(([one, other]) => svgLine(placeOf(layout, one), placeOf(layout, other), { class: isCut(run, one, other, time) ? "link cut" : "link" }));
-  const messages = inFlight(story, time).slice(-MOVING_MAX).map((flight) => drawMessage(layout, flight));
+  const visible = inFlight(story, time).filter(({ message }) => layout.places.has(message.from) || layout.places.has(message.to));
+  const messages = visible.slice(-MOVING_MAX).map((flight) => drawMessage(layout, flight));
   const hidden = run.nodes - layout.nodes.length;
   return [
     ...(ring ? drawPartitions(story, ring, partition) : []),

@@ -69,24 +69,28 @@ export function drawRing() {
   if (state.chosen && state.chosen.step !== player.followed) state.playhead = state.chosen.step.at;
   player.followed = state.chosen?.step;
   state.playhead = Math.max(story.times[0], Math.min(state.playhead, story.times[story.times.length - 1]));
+  // A fault that is added now gets a whole number of microseconds, and must not lie ahead of the picture.
+  if (!player.isPlaying) state.playhead = Math.round(state.playhead);
   byId("scene").replaceChildren(...drawScene(story, layout, state.playhead));
   const label = player.isPlaying ? "Pause " : "Play ";
   if (byId("play").firstChild?.textContent !== label) byId("play").replaceChildren(label, element("kbd", {}, "P"));
   byId("clock").textContent = seconds(Math.max(0, state.playhead));
   Object.assign(field("position"), { max: story.seconds[story.seconds.length - 1], value: playingTime(story, state.playhead) });
   const clicks = canChange() ? " Click a node to crash it, or a link to cut it." : "";
+  const names = story.dotNames.size ? "v1 is the key's first version" : "w1 is the run's first write";
   byId("ring-legend").textContent =
-    `The outer arcs are the partitions, coloured by their owner. Each node shows its place in the preference list of ${story.key || "a key"}, and the versions that it stores: w1 is the run's first write. Idle time is skipped.${clicks}`;
+    `The outer arcs are the partitions, coloured by their owner. Each node shows its place in the preference list of ${story.key || "a key"}, and the versions that it stores: ${names}. A question mark means that the node has not stored the key since a disk fault. Idle time is skipped.${clicks}`;
   showNarration(story);
 }
 
 /** @param {Story} story */
-function showNarration({ run, steps }) {
+function showNarration(story) {
+  const { steps } = story;
   const lines = [];
   const end = lowerBound(steps, Math.floor(state.playhead) + 1, (step) => step.at);
   let latest = NaN;
   for (let index = end - 1; index >= 0 && lines.length < NARRATED_MAX; index -= 1) {
-    const words = narrate(run, steps[index]);
+    const words = narrate(story, steps[index]);
     if (!words) continue;
     if (!lines.length) latest = steps[index].at;
     lines.push(element("li", { class: steps[index].at === latest ? "now" : "" }, words));

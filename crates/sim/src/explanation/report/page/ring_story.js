@@ -16,6 +16,7 @@ import { lowerBound } from "./run.js";
  * @property {number} latency The median time of these messages.
  * @property {number} longest
  * @property {Map<number, Step[]>} stores The updates of the key on each node.
+ * @property {Map<string, string>} dotNames Short names for the versions of a data type, which have no write number.
  * @property {number[]} times The simulated times at which something happens.
  * @property {number[]} seconds The playing time of each.
  */
@@ -23,6 +24,7 @@ import { lowerBound } from "./run.js";
 const MESSAGE_SECONDS = 1.1;
 const GAP_SECONDS_MAX = 1.3;
 const LEAD_IN_SECONDS = 0.5;
+const DOT = /n\d+\.\d+\.\d+:\d+/g;
 const NODE_EVENTS = new Set(["fault", "up", "down", "peace"]);
 
 /** Returns the key with the most requests, or an empty string if there are none. @param {Run} run */
@@ -73,8 +75,13 @@ export function storyOf(run, key, hasGossip) {
   for (const step of run.all.steps.filter((each) => each.siblings >= 0 && each.keys[0] === key)) {
     if (!stores.get(step.lane)?.push(step)) stores.set(step.lane, [step]);
   }
-  return { run, key, hasGossip, steps, messages, latency, longest: Math.max(latency, latencies.at(-1) ?? 0), stores, times, seconds };
+  const dots = new Set(steps.flatMap((step) => (step.siblings >= 0 && step.holds?.match(DOT)) || []));
+  const dotNames = new Map([...dots].map((dot, index) => [dot, `v${index + 1}`]));
+  return { run, key, hasGossip, steps, messages, latency, longest: Math.max(latency, latencies.at(-1) ?? 0), stores, dotNames, times, seconds };
 }
+
+/** @param {Story} story @param {string} words */
+const nameDots = ({ dotNames }, words) => words.replace(DOT, (dot) => dotNames.get(dot) ?? dot);
 
 /** Maps a value between two ascending scales, clamped to their ends. @param {number} value @param {number[]} source @param {number[]} target */
 function convert(value, source, target) {
@@ -105,12 +112,13 @@ export function inFlight(story, time) {
 }
 
 /** Returns what `lane` last stored for the key, and whether a disk fault has hit it since. @param {Story} story @param {number} lane @param {number} time */
-export function storedOn({ stores, run }, lane, time) {
+export function storedOn(story, lane, time) {
+  const { stores, run } = story;
   const updates = stores.get(lane) ?? [];
   const last = updates[lowerBound(updates, Math.floor(time) + 1, (step) => step.at) - 1];
   const isInDoubt = last && run.faults.some((fault) => fault.seq > last.seq && fault.at <= time && fault.nodes.includes(lane) && /loses|stale disk/.test(fault.name));
   const [versions, hints = ""] = (last?.holds ?? "").split(", hint for ");
-  return { versions: last?.siblings ? versions : "", siblings: last?.siblings ?? 0, hints, isInDoubt: Boolean(isInDoubt) };
+  return { versions: last?.siblings ? nameDots(story, versions) : "", siblings: last?.siblings ?? 0, hints, isInDoubt: Boolean(isInDoubt) };
 }
 
 /** @param {Run} run @param {number} one @param {number} other @param {number} time */
@@ -132,11 +140,12 @@ export function labelOf({ kind, text }) {
   return `${MESSAGE_NAMES[kind] ?? kind} ${/^(\[w[^\]]*\]|w\d+)/.exec(text)?.[0] ?? ""}`.trim();
 }
 
-/** Describes an event in a sentence. Arrivals get none, because the picture shows them. @param {Run} run @param {Step} step */
-export function narrate(run, { what, message, lane, text, seq }) {
+/** Describes an event in a sentence. Arrivals get none, because the picture shows them. @param {Story} story @param {Step} step */
+export function narrate(story, { what, message, lane, text, seq }) {
+  const { run } = story;
   if (what === "fault") return run.faults.find((fault) => fault.seq === seq)?.name ?? text;
   if (what === "peace") return "The clients stop, and the simulator reads every key to check it.";
-  if (!message) return `${run.lanes[lane]} ${text.replace(/ as n\S+:\d+/, "")}`;
+  if (!message) return `${run.lanes[lane]} ${nameDots(story, text.replace(/ as n\S+:\d+/, ""))}`;
   const fate = message.fate === "lost" || message.fate === "unheard" ? " (lost)" : "";
   return what === "send" ? `${run.lanes[message.from]} → ${run.lanes[message.to]}: ${labelOf(message)}${fate}` : "";
 }
