@@ -463,7 +463,7 @@ impl Cx<'_> {
         self.env.pending_storage.value_bytes() >= PUT_VALUE_BYTES_MAX
     }
 
-    pub fn too_many_values(&self) -> ClientError {
+    pub fn overloaded_error(&self) -> ClientError {
         let limit = u32::try_from(self.env.pending_storage.in_flight()).unwrap_or(u32::MAX);
         ClientError::Overloaded { limit }
     }

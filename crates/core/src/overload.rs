@@ -97,7 +97,7 @@ impl Cx<'_> {
 
     /// Returns whether this node may cause one piece of [extra work](Work::Extra), and charges the budget for
     /// it.
-    pub fn take_extra_work(&mut self) -> bool {
+    pub fn try_spend_retry_budget(&mut self) -> bool {
         let is_busy = self.time() < self.env.retry_budget.busy_until || self.has_backlog();
         !is_busy || self.env.retry_budget.spend()
     }
@@ -105,7 +105,7 @@ impl Cx<'_> {
     /// Returns whether a request may try another node because `node` is late. If `node` is completely silent,
     /// that is not extra work: the other node merely takes over its load.
     pub fn may_replace(&mut self, node: NodeId) -> bool {
-        self.silence_of(node) >= self.env.config.replica_timeout || self.take_extra_work()
+        self.silence_of(node) >= self.env.config.replica_timeout || self.try_spend_retry_budget()
     }
 
     /// Returns the time since the last message from `node`.

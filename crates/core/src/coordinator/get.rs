@@ -150,7 +150,7 @@ impl Gets {
         }
         get.send_delayed_reads(cx, op);
         get.read_from_former_homes(cx, op);
-        if get.must_find_deletes() {
+        if get.is_read_before_update() {
             get.read_from_fallback(cx, op);
         }
         cx.arm(get.timing.timer_at, Timer::Get(op));
@@ -294,7 +294,7 @@ impl Get {
     fn awaits_more_replies(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let searches_other_homes = self.search_other_homes(cx, op);
         let doubts_stale_homes = self.double_check_stale_homes(cx, op);
-        let needs_all_replies = searches_other_homes || doubts_stale_homes || self.must_find_deletes();
+        let needs_all_replies = searches_other_homes || doubts_stale_homes || self.is_read_before_update();
         self.awaits_state_of_digest(cx)
             || (needs_all_replies && self.reads.iter().any(|read| read.may_reply(cx)))
             || self.awaits_former_homes(cx)

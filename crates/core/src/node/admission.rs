@@ -94,7 +94,7 @@ impl Machines {
     ) {
         let Some((caller, put)) = returned_put else { return };
         if (cx.storage_is_far_behind() || !cx.admits_update(&put.key, Work::New)) && !self.puts.knows(&put) {
-            let error = put.unless_in_doubt(cx.too_many_values());
+            let error = put.unless_in_doubt(cx.overloaded_error());
             return answer_caller(cx, caller, Err(error));
         }
         self.coordinate(cx, caller, put);

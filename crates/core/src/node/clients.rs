@@ -52,8 +52,8 @@ impl Machines {
                 return Ok(());
             }
             ClientOp::Put { context, value, options } => {
-                // Retries are numbered only when all members can prune those numbers again. For data types,
-                // that came in the same release as leases, so its feature flag stands for both.
+                // A retry's attempt number becomes an entry in the causal history, so it is kept only if all
+                // members can prune such entries. For data types, the feature flag of leases says so.
                 let feature =
                     if props.datatype.is_some() { Feature::Leases } else { Feature::NumberedAttempts };
                 let ttl = options.ttl.unwrap_or(props.ttl);
@@ -121,7 +121,7 @@ fn write_of_value(cx: &Cx, request: RequestId, context: Context, value: Value, t
 
 fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op, ttl: u32) -> Write {
     let (context, attempt) = Context::split_attempt(context, request);
-    // The feature flag of leases also says that all members can prune the numbers of retries.
+    // The feature flag of leases also says that all members can prune attempt numbers from causal histories.
     let is_useful = |_: &Context| op.has_increment() && cx.env.cluster.has_feature(Feature::Leases);
     let attempt = attempt.filter(is_useful).unwrap_or_default();
     let value = WriteContent::Changed(Arc::new(Mutation { op, context }));

@@ -83,7 +83,7 @@ impl Machines {
         }
         self.admit(cx)?;
         if !self.may_coordinate(cx, put) || !self.offers.has_room() {
-            return Err(cx.too_many_values());
+            return Err(cx.overloaded_error());
         }
         // The sender may know of a higher N, and can then try a node that knows of it too.
         if put.needs.n > cx.n() {

@@ -24,7 +24,7 @@ impl Gets {
             }
         };
         let rejections = cx.read_homes(key, needs.n).iter().filter(|home| rejects(**home)).count();
-        if are_too_many(rejections, needs) { Err(cx.too_many_values()) } else { Ok(()) }
+        if are_too_many(rejections, needs) { Err(cx.overloaded_error()) } else { Ok(()) }
     }
 }
 
@@ -41,7 +41,7 @@ impl Get {
         let may_use_fallback = if cx.storage_is_stalled() {
             rejecting().filter(|read| read.node != cx.me()).count() <= 1
         } else {
-            rejections == 1 && self.tally.needs().n > 1 && cx.take_extra_work()
+            rejections == 1 && self.tally.needs().n > 1 && cx.try_spend_retry_budget()
         };
         !may_use_fallback
     }

@@ -36,7 +36,7 @@ impl Get {
             return;
         }
         for node in outdated {
-            if cx.take_extra_work() {
+            if cx.try_spend_retry_budget() {
                 self.repair(cx, node);
             }
         }

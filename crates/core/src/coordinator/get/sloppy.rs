@@ -92,7 +92,7 @@ impl Get {
         op: OpId,
     ) -> Option<Result<Answer, ClientError>> {
         if self.must_shed_load(cx) {
-            return Some(Err(cx.too_many_values()));
+            return Some(Err(cx.overloaded_error()));
         }
         if self.reads.iter().any(|read| read.may_reply(cx)) {
             return None;
@@ -100,7 +100,8 @@ impl Get {
         let is_slow_home =
             |read: &&ReplicaRead| read.role == Role::Home && read.reply.is_none() && !read.is_unreachable(cx);
         let are_only_slow = self.tally.is_met_with(self.reads.iter().filter(is_slow_home).count() as u8, 0);
-        if are_only_slow && !self.fallbacks.is_empty() && !self.is_urgent(cx) && !cx.take_extra_work() {
+        if are_only_slow && !self.fallbacks.is_empty() && !self.is_urgent(cx) && !cx.try_spend_retry_budget()
+        {
             return None;
         }
         self.fallbacks.retain(|node| !cx.is_unreachable(*node));

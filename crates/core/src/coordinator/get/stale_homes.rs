@@ -6,9 +6,10 @@ use crate::cx::Cx;
 use crate::id::OpId;
 
 impl Get {
-    /// Returns whether this get must find every acknowledged delete. Under a sloppy quorum any R homes may
-    /// have missed one, so it reads from all homes and the first fallback.
-    pub(super) fn must_find_deletes(&self) -> bool {
+    /// Returns whether this is the read before an update of a data type, which must see every acknowledged
+    /// delete. Under a sloppy quorum any R homes may have missed one, so it reads from all homes and the
+    /// first fallback.
+    pub(super) fn is_read_before_update(&self) -> bool {
         matches!(&self.caller, Some(GetCaller::Condition(put)) if matches!(put.purpose, ReadPurpose::CatchUp))
     }
 

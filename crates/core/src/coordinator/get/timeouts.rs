@@ -153,7 +153,7 @@ impl Get {
                 && is_due
                 && heard_at > read.sent_at
                 && !read.is_suspected(cx)
-                && (self.is_urgent(cx) || cx.take_extra_work())
+                && (self.is_urgent(cx) || cx.try_spend_retry_budget())
             {
                 cx.send(read.node, Message::Replica(ReplicaMessage::Read { op, key: self.key.clone() }));
                 self.timing.resent_at = now;

@@ -38,7 +38,7 @@ impl Puts {
         siblings: Siblings,
     ) -> Result<(), ClientError> {
         if !cx.storage_has_room_for_values() || !cx.env.pending_storage.updates.admits(cx.time(), Work::New) {
-            return Err(cx.too_many_values());
+            return Err(cx.overloaded_error());
         }
         cx.startup.on_put(cx.env.boot.number, request.needs.total);
         let callers = vec![WaitingCaller::new(caller, &request)];

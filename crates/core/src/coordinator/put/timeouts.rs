@@ -131,7 +131,7 @@ impl Put {
             let leaves = |node: &NodeId| cx.env.cluster.status(*node) == Some(MemberStatus::Leaving);
             self.slots.add_fallbacks(cx.me(), &cx.env.cluster.active().filter(leaves).collect::<Vec<_>>());
         }
-        if !self.slots.has_replaced_home() || !(self.is_urgent(cx) || cx.take_extra_work()) {
+        if !self.slots.has_replaced_home() || !(self.is_urgent(cx) || cx.try_spend_retry_budget()) {
             return;
         }
         let writes = self.slots.writes_to_repeat(cx.me(), |node| cx.env.is_unavailable(node));
