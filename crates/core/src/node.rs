@@ -2,7 +2,7 @@
 //!
 //! A client's request enters in [`clients`], and continues in the [coordinator](crate::coordinator). Its
 //! messages to other nodes, and their replies, arrive in [`replicas`]. The results from the local disk arrive
-//! in [`storage`].
+//! in [`storage`]. Throughout, a key's *homes* are its N primary replicas.
 
 mod admin;
 mod admission;
@@ -55,14 +55,20 @@ struct Machines {
     gets: Gets,
     puts: Puts,
     forwards: ForwardedPuts,
+    /// The puts that peers have asked this node to coordinate, until they confirm or withdraw them.
     offers: Offers,
     listings: Listings,
     hints: HintDelivery,
+    /// Anti-entropy: comparisons of Merkle trees with other homes.
     exchanges: Exchanges,
     handoff: OwnershipHandoff,
+    /// Deletes tombstones permanently, once all members agree.
     reaper: Reaper,
+    /// Finds the values whose time to live has passed.
     sweeper: Sweeper,
+    /// Replaces damaged records with the other homes' copies.
     rebuilder: RecordRebuilder,
+    /// Sends peers the writes that only this node has, before it abandons a disk that it cannot trust.
     rescue: Rescue,
     gossip: Gossip,
     failure_detector: FailureDetector,
@@ -77,7 +83,7 @@ struct Machines {
 }
 
 impl Node {
-    /// Creates a node that has just started.
+    /// Creates a node that has just started. `boot` is what the driver found in its store.
     ///
     /// # Panics
     ///

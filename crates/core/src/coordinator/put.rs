@@ -90,6 +90,7 @@ impl Puts {
             return answer_caller(cx, caller, Err(error));
         }
         cx.env.retry_budget.on_request();
+        // If this disk may get the only copy, that must be on record in case it proves to be out of date.
         cx.startup.on_put(cx.env.boot.number, request.needs.total);
         let op = cx.next_request(Requester::Puts);
         let (mut put, hint_home) = Put::new(cx, request, identity, vec![waiting], earlier_dot, &[]);
@@ -124,6 +125,7 @@ impl Puts {
         let me = cx.me();
         let Some(put) = self.running.get_mut(&op) else { return };
         assert!(put.new_state.is_some(), "a write is durable before it is applied");
+        // The latency of client requests sets the throttle on background work.
         cx.foreground_access(put.started_at);
         if put.slots.was_asked(me) {
             put.count_copy(me, me);
@@ -147,7 +149,7 @@ impl Puts {
             }
             // The fence is a cluster-wide number that rises before tombstones are reaped. Replicas reject
             // writes with a lower one, which could restore a deleted value. Resend with the new number,
-            // unless this node has refused it because its own disk may be a stale copy.
+            // unless this node has refused it because its own disk may be a stale copy (an old snapshot).
             Err(ReplicaError::Fenced(fence)) => {
                 if let Some(hint_home) =
                     put.slots.pending_write(from).filter(|_| cx.env.cluster.fence >= fence)

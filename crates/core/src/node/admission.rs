@@ -36,6 +36,7 @@ impl Machines {
 
     /// Serves a request, or queues it if this node will be able to serve it soon.
     pub(super) fn serve_or_queue(&mut self, cx: &mut Cx, client: ClientCall) {
+        // Only an active member serves, and not while it is still `Checking` its disk with its peers.
         let serves = self.gossip.serves(cx.env, cx.startup);
         if serves && !self.wait_for_clocks(cx, &client.request, client.expires_at) {
             self.serve(cx, client);

@@ -17,6 +17,7 @@ use crate::version::{Context, Policy, Value};
 impl Machines {
     /// Admits a client's request, and starts or queues it.
     pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest, sloppy_reads: SloppyReads) {
+        // Background work is throttled in favor of clients.
         cx.foreground_request();
         let expires_at = cx.expiry(request.timeout.unwrap_or(cx.env.config.request_timeout));
         if request.timeout.is_some() {
@@ -53,7 +54,7 @@ impl Machines {
             }
             ClientOp::Put { context, value, options } => {
                 // A retry's attempt number becomes an entry in the causal history, so it is kept only if all
-                // members can prune such entries. For data types, the feature flag of leases says so.
+                // members can prune such entries, and announce that *feature* (`Leases`, for data types).
                 let feature =
                     if props.datatype.is_some() { Feature::Leases } else { Feature::NumberedAttempts };
                 let ttl = options.ttl.unwrap_or(props.ttl);

@@ -1,4 +1,6 @@
 //! Routes the messages about forwarded puts, on both the forwarding node and the coordinator.
+//! The forwarder *offers* a put, a ready node returns a single-use *ticket*, and the forwarder sends one
+//! ticket back with `Proceed`. So only one node executes the put, however late the messages are.
 
 mod planted_bugs;
 

@@ -1,4 +1,5 @@
 //! Routes the requests and messages of listings, on both the coordinator and the replicas.
+//! A *listing* (`Coverage` in messages) queries all partitions for keys, buckets or index entries.
 
 use super::Machines;
 use crate::coordinator::LocalScan;
@@ -34,6 +35,7 @@ impl Machines {
     pub(super) fn on_listing_message(&mut self, cx: &mut Cx, from: NodeId, message: ListingMessage) {
         match message {
             ListingMessage::Ask { op, n, scan } => {
+                // Comparing cluster states with `from` may reveal that this node's disk is out of date.
                 let is_serving = cx.startup.is_serving()
                     && self.gossip.has_compared_with(cx, from)
                     && !cx.env.awaits_clocks(cx.now);

@@ -13,9 +13,11 @@ use crate::transit::LinkMessage;
 
 impl Machines {
     pub(super) fn on_peer(&mut self, cx: &mut Cx, from: NodeId, mut message: Message) {
+        // A node on an empty disk must not found a new cluster while peers treat it as a member of theirs.
         self.gossip.note_caller(cx, from, &message);
         // Former members are ignored, because their data may include values that have since been deleted and
-        // reaped. If this node has left, it must not store anything, because it could not hand it off.
+        // reaped (their tombstones removed). The exception is a write marked as one that only they may have.
+        // If this node has left, it must not store anything, because it could not hand it off.
         let cluster = &cx.env.cluster;
         let is_gone = (cluster.is_gone(from) && !rescued_write::take_mark(from, &mut message))
             || cluster.is_gone(cx.me());
@@ -36,7 +38,7 @@ impl Machines {
             Message::Replica(message) => self.on_replica(cx, from, message),
             Message::Forward(message) => self.on_forward(cx, from, message),
             // While this store may be stale, a recovering home gets no reply: it must not catch up without
-            // the writes that only this store may have.
+            // the writes that only this store may have. Comparing cluster states shows if it is behind.
             Message::AntiEntropy(message) => {
                 if cx.startup.is_serving() && self.gossip.has_compared_with(cx, from) {
                     self.on_anti_entropy(cx, from, message);
@@ -76,6 +78,7 @@ impl Machines {
     fn on_reap(&mut self, cx: &mut Cx, from: NodeId, message: ReapMessage) {
         match message {
             ReapMessage::Ask { op, keys, fence } => {
+                // The *fence* is a rising number that keeps late writes from restoring reaped keys.
                 self.gossip.adopt_fence(cx, from, fence);
                 self.reaper.on_ask(cx, from, op, keys, fence);
             }

@@ -1,5 +1,6 @@
 //! Quarantines a stale disk, once the other members no longer need it and have the writes that were made on
-//! it.
+//! it. The *rescue* sends them those writes, and the driver then restarts the node on an empty disk. A disk
+//! is *stale* if it is behind what peers remember of it, like a restored snapshot.
 
 use alloc::vec::Vec;
 

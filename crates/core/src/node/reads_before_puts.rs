@@ -27,6 +27,7 @@ impl Machines {
         {
             return false;
         }
+        // A *lease* is a member's short-lived promise that this node has missed none of its deletes.
         Leases::renew(cx);
         if cx.env.leases.is_caught_up(cx.now) || !cx.is_home(&put.key) || self.puts.knows(put) {
             return false;

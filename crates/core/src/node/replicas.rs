@@ -25,7 +25,8 @@ impl Machines {
         let is_serving = cx.startup.is_serving();
         match message {
             // Until this node knows that its disk is not stale, its data must not count towards a quorum, and
-            // new data could end up in quarantine.
+            // new data could end up in quarantine. A stale disk, such as a restored snapshot, shows when the
+            // node compares cluster states with a peer, and may then be set aside.
             ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. }
                 if !is_serving || !self.gossip.has_compared_with(cx, from) =>
             {
@@ -42,6 +43,8 @@ impl Machines {
                 let bytes_min = sends_digests.then_some(digest_reply_bytes_min);
                 ReplicaServer::on_read(cx, from, op, key, bytes_min);
             }
+            // The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
+            // good). A write with a lower one could restore a deleted value.
             ReplicaMessage::Write { op, ref key, fence, .. }
                 if ReplicaServer::is_fenced(cx, from, op, key, fence) => {}
             ReplicaMessage::Write { op, key, siblings, owed: hint_home, fence } => {
@@ -69,6 +72,7 @@ impl Machines {
             }
             ReplicaMessage::WriteReply { op, result } => self.on_write_reply(cx, from, op, result),
             ReplicaMessage::Held { op, mark } => {
+                // The *mark* counts the peer's commits, so that a restart that loses some is noticed.
                 self.gossip.note_mark(from, mark);
                 self.on_write_reply(cx, from, op, Ok(()));
             }

@@ -137,7 +137,7 @@ impl<'a> Status<'a> {
     }
 
     /// Returns the number of listings that this node coordinates. Its scans for other coordinators do not
-    /// count.
+    /// count. A listing queries all partitions for keys, buckets or index entries.
     pub fn listings_running(&self) -> usize {
         self.node.machines.listings.running()
     }
@@ -218,7 +218,7 @@ impl<'a> Status<'a> {
         self.node.machines.handoff.records_given
     }
 
-    /// Returns the number of tombstones that this node has reaped as a home since it started.
+    /// Returns the number of tombstones that this node has permanently deleted as a home since it started.
     pub fn reaped(&self) -> u64 {
         self.node.machines.reaper.reaped
     }

@@ -34,6 +34,7 @@ impl Machines {
                     self.on_durable(cx, update);
                 }
             }
+            // Peers remember this count, so that a disk that has lost commits is noticed after a restart.
             StorageCompletion::Holds { commits } => cx.startup.on_commits(&cx.env.boot, commits),
             StorageCompletion::Damaged { partitions, may_hold_reaped } => {
                 if !cx.has(Flaw::GapsIgnored) {
@@ -99,6 +100,8 @@ impl Machines {
                 self.reaper.answer(cx, from, op, agreed);
             }
             (Saved { result, .. }, Some(Waiter::ClusterSaved)) => {
+                // A write that only this node has is not acknowledged until the node has saved that it has
+                // such writes, or it could not rescue them if its disk proves to be out of date.
                 let was_awaited = cx.startup.holds_back_unreplicated_writes();
                 self.gossip.on_saved(cx, result.is_ok());
                 if was_awaited {
@@ -137,7 +140,7 @@ impl Machines {
             || cx.env.pending_storage.is_updating(key)
     }
 
-    /// Returns those of `keys` that this node agrees to reap.
+    /// Returns those of `keys` whose tombstones this node agrees to reap (remove for good).
     fn reapable_keys(
         &self,
         cx: &mut Cx,
@@ -230,7 +233,7 @@ impl Machines {
                 self.puts.on_record_missing(cx, op, home);
             }
             // This includes a put whose new actor has no dots left (`UpdateError::Spent`). Another node can
-            // coordinate it, because that node has different actors.
+            // coordinate it, because that node has different actors (the counters behind dots, or write IDs).
             (Ok(Err(_)), waiter) => self.on_update_failed(cx, waiter, StorageError::Failed),
         }
     }

@@ -74,7 +74,8 @@ impl ReplicaServer {
     }
 
     /// Rejects a write that may be older than a reaped tombstone of its key. Returns `true` if it was
-    /// rejected.
+    /// rejected. The *fence* is a cluster-wide number that rises before tombstones are *reaped* (removed for
+    /// good), and each write carries its sender's.
     pub fn is_fenced(cx: &mut Cx, from: NodeId, op: OpId, key: &Key, fence: u64) -> bool {
         let own = cx.env.cluster.fence;
         let is_unfenced = fence == UNFENCED;

@@ -36,6 +36,7 @@ impl Get {
             return;
         }
         for node in outdated {
+            // Repairs are optional, so a busy cluster rations them along with retries.
             if cx.try_spend_retry_budget() {
                 self.repair(cx, node);
             }

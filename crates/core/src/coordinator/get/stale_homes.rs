@@ -14,7 +14,7 @@ impl Get {
     }
 
     /// Asks all homes if only recovering members have returned the value, because those may have forgotten
-    /// its delete. Returns `true` if the other replies are needed.
+    /// its delete when they lost their disks. Returns `true` if the other replies are needed.
     pub(super) fn double_check_stale_homes(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let is_doubtful =
             self.tally.by().iter().all(|node| cx.env.cluster.is_lost(*node)) && self.merged.is_found();

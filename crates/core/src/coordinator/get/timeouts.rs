@@ -97,7 +97,7 @@ impl Gets {
         self.late_at.insert(from, cx.time());
     }
 
-    /// Resends the pending reads of `node`, whose replies were ignored so far.
+    /// Resends the pending reads of `node`, whose replies were ignored until cluster states were compared.
     pub fn read_again_from(&self, cx: &mut Cx, node: NodeId) {
         for (&op, get) in self.running.iter() {
             if get.reads.iter().any(|read| read.node == node && read.is_pending()) {
@@ -108,6 +108,7 @@ impl Gets {
 }
 
 impl Get {
+    /// Returns whether the get has used half of its time, after which the budget for extra reads is ignored.
     pub(super) fn is_urgent(&self, cx: &Cx) -> bool {
         cx.is_urgent(self.timing.started_at, self.timing.expires_at)
     }

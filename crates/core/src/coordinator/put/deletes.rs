@@ -1,5 +1,5 @@
 //! Holds back the response to a delete while a home with a [lease](crate::coordinator::leases) has not stored
-//! it.
+//! it. A lease is this node's short-lived promise to acknowledge no delete that the home has missed.
 
 use super::Puts;
 use super::running::Put;
@@ -51,6 +51,7 @@ impl Put {
         cx.time() < end && self.callers.iter().all(|waiting| latest_response < waiting.expires_at)
     }
 
+    /// Denies leases for a while to the homes that lack this delete.
     pub(super) fn report_missed_delete(&self, cx: &mut Cx) {
         for home in self.homes_without_delete(cx.me()) {
             Leases::on_missed_delete(cx, home);

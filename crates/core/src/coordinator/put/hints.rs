@@ -68,7 +68,8 @@ impl Put {
     }
 
     /// While ownership moves, replaces unavailable homes immediately. Homes of the other set can then count
-    /// in their place, so the client does not have to wait for a timeout.
+    /// in their place, so the client does not have to wait for a timeout. The two sets are the old and the
+    /// new homes, and a *joint* tally needs a quorum in each.
     pub fn replace_unavailable_homes(&mut self, cx: &mut Cx, op: OpId) {
         if !self.request.needs.sloppy || !self.tally.is_joint() {
             return;

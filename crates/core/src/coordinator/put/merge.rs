@@ -40,6 +40,7 @@ impl Puts {
         if !cx.storage_has_room_for_values() || !cx.env.pending_storage.updates.admits(cx.time(), Work::New) {
             return Err(cx.overloaded_error());
         }
+        // If this disk may get the only copy, that must be on record in case it proves to be out of date.
         cx.startup.on_put(cx.env.boot.number, request.needs.total);
         let callers = vec![WaitingCaller::new(caller, &request)];
         self.replicate(cx, callers, request, NewState { siblings, dot: None }, &[]);

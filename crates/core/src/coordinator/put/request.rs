@@ -26,7 +26,7 @@ pub(crate) struct PutRequest {
     pub cluster_n: Option<u8>,
     pub expires_at: Instant,
     /// Whether another node may have applied the put, such as one on an earlier release that did not answer
-    /// an offer.
+    /// an offer (a request to coordinate it).
     pub may_be_applied: bool,
     /// Whether this node has read the key from the other homes for this data type operation, or has started
     /// to.
@@ -62,7 +62,7 @@ impl PutRequest {
     /// too few copies for the new N.
     ///
     /// The cluster waits for running puts before it raises N, but not for those of a node that later starts
-    /// on a stale disk.
+    /// on a stale disk, such as a restored snapshot.
     pub fn acknowledgement(&self, cx: &Cx, answer: Answer) -> Result<Answer, ClientError> {
         let n = cx.props_of_get(&self.key).n;
         let raise = self.cluster_n.map_or(0, |old| n.saturating_sub(old));
@@ -118,6 +118,8 @@ impl PutRequest {
         let coordinate = Update::Coordinate {
             write,
             made: earlier_dot,
+            // A dot is an *actor* and its counter. The store takes this new actor if it cannot continue the
+            // record's own, such as one from before the boot (run of the store) `continuous_since`.
             mint: cx.mint_actor(),
             continuous_since: cx.continuous_since(),
             past_entries_max: past_entries_max(cx, &self.key, &self.write.value),
@@ -137,6 +139,7 @@ impl PutRequest {
             None => coordinate,
         };
         let is_change = matches!(self.write.value, WriteContent::Changed(_));
+        // A member that does not answer may have counted the same requests, so counters must keep their IDs.
         if is_change && cx.env.leases.is_out_of_touch() {
             Update::KeepingNames(Box::new(limited))
         } else {

@@ -1,4 +1,4 @@
-//! Replicates a write that already has its dot to a new set of nodes.
+//! Replicates a write that already has its dot (its unique ID) to a new set of nodes.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -32,6 +32,7 @@ impl Puts {
         let Some(state) = put.new_state.clone() else { return false };
         if let Some(needs) = put.next_needs() {
             put.request.needs = needs;
+            // The new W may leave the only copy on this disk, which must be on record.
             cx.startup.on_put(cx.env.boot.number, needs.total);
         }
         let callers = core::mem::take(&mut put.callers);

@@ -264,6 +264,7 @@ impl Slots {
     }
 }
 
+/// While ownership moves, a put needs a quorum in two sets: the homes that serve reads, and the `joint` ones.
 fn sets(placement: &Placement, home: NodeId) -> HomeSet {
     let is_in_second = placement.joint.as_ref().is_some_and(|joint| joint.homes().contains(&home));
     match (placement.list.homes().contains(&home), is_in_second) {

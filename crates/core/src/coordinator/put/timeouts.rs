@@ -90,7 +90,8 @@ impl Puts {
         Vec::new()
     }
 
-    /// Sends the acknowledgements that [`Startup`](crate::startup::Startup) was holding back.
+    /// Sends the acknowledgements that [`Startup`](crate::startup::Startup) was holding back until the node
+    /// had saved that it may have the only copy of some writes.
     pub fn on_unreplicated_writes_saved(&mut self, cx: &mut Cx) {
         for op in self.running.iter().map(|(op, _)| *op).collect::<Vec<_>>() {
             self.advance(cx, op);
@@ -113,6 +114,7 @@ impl Put {
         }
     }
 
+    /// Returns whether a caller has used half of its time, after which the budget for resends is ignored.
     fn is_urgent(&self, cx: &Cx) -> bool {
         self.callers.iter().any(|waiting| cx.is_urgent(self.started_at, waiting.expires_at))
     }
