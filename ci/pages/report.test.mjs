@@ -122,7 +122,7 @@ test("by keyboard, the ring steps, plays, crashes a node and cuts a link", async
   await page.select("#speed", "16");
   await press(page, "p");
   await page.waitForFunction(() => /Play/.test(document.querySelector("#play").textContent));
-  assert.match(await textOf(page, "#scene"), /n3 primary \d\[w1\]/);
+  assert.match(await textOf(page, "#scene"), /n3 primary \dw1/);
   assert.deepEqual(errors, []);
 });
 

@@ -19,7 +19,6 @@ use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 /// A message between a coordinator and a replica. The replica echoes the coordinator's `op` in its reply.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaMessage {
     /// Requests the replica's versions of a key.
@@ -78,7 +77,6 @@ impl ReplicaMessage {
     }
 }
 
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReplicaError {
     /// The replica has too many requests in flight, or has just started. The sender may retry later, or ask
@@ -95,7 +93,6 @@ pub enum ReplicaError {
 
 /// A message between the node that received a client's put and the coordinator that it chose. The coordinator
 /// echoes the forwarder's `op` in its replies.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ForwardMessage {
     /// Asks the receiver to coordinate a put immediately. Only older releases send this.
@@ -144,7 +141,6 @@ pub enum ForwardMessage {
 
 /// A message between two homes of a partition. The leader of the exchange chooses `op`, and the peer echoes
 /// it in its replies.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AntiEntropyMessage {
     /// Asks which of up to [`NODES_PER_STEP`](crate::anti_entropy::NODES_PER_STEP) nodes of the partition's
@@ -159,7 +155,6 @@ pub enum AntiEntropyMessage {
     KeysDiffer { op: OpId, keys: Vec<Key> },
 }
 
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MembershipMessage {
     /// The digest of the sender's cluster state. A receiver with a different digest replies with its state.
@@ -180,7 +175,6 @@ pub enum MembershipMessage {
 
 /// A message between the first home of a deleted key and any other member. The first home chooses `op`, and
 /// the others echo it in their replies.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ReapMessage {
     /// Asks whether the receiver holds exactly the tombstones with these digests, or nothing at all for a key
@@ -196,7 +190,6 @@ pub enum ReapMessage {
 }
 
 /// A probe of a suspected peer, or its reply.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LivenessMessage {
     Ping,

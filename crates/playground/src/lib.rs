@@ -1,6 +1,6 @@
-//! The WebAssembly interface of [`cartwheel_explorer::playground`], which `worker.js` calls.
+//! The WebAssembly interface of `cartwheel_explorer::playground`, which `worker.js` calls.
 //!
-//! The caller writes a request to the address that [`request_buffer`] returns, and calls [`handle`].
+//! The caller writes a request to the address that `request_buffer` returns, and calls `handle`.
 //! Responses and panics come back through imported functions. Imports, and the attributes that export a
 //! function, count as unsafe code, so this crate does not use the workspace's lints.
 

@@ -85,7 +85,6 @@ pub use workload::{
 /// The `[cluster]` section, whose settings apply to all nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[doc(hidden)]
 pub struct ClusterSpec {
     /// The number of founding members, named n1, n2 and so on.
     pub nodes: u32,
@@ -245,7 +244,6 @@ fn enabled() -> bool {
 /// so once more after the cluster has converged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[doc(hidden)]
 pub struct ListingSpec {
     /// The interval between listings while clients work and faults are injected.
     pub every: Span,
@@ -254,7 +252,6 @@ pub struct ListingSpec {
 /// The `[disk]` section: operation latencies, and the store's limits.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-#[doc(hidden)]
 pub struct DiskSpec {
     /// The time to read one record. The default averages 100 microseconds.
     pub read: Latency,
@@ -281,7 +278,6 @@ pub struct DiskSpec {
 /// Additional latencies of a single-device disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-#[doc(hidden)]
 pub struct DeviceSpec {
     /// The time for each record that a scan or a listing returns, in addition to one read at the start.
     pub scanned: Span,
@@ -308,7 +304,6 @@ impl Default for DiskSpec {
 /// The `[clock]` section: how far the nodes' clocks may deviate from true time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-#[doc(hidden)]
 pub struct ClockSpec {
     /// The maximum difference between a wall clock and the true time, in either direction.
     pub offset_max: Span,
@@ -321,7 +316,6 @@ pub struct ClockSpec {
 /// The `[museum]` section: a bug that tests switch on deliberately, and the oracles that must detect it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-#[doc(hidden)]
 pub struct MuseumSpec {
     /// The name of the planted bug, as `--flaw` accepts it.
     pub flaw: String,

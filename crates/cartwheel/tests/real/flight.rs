@@ -116,7 +116,7 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
 }
 
 pub fn events_of(page: &str) -> String {
-    let (_, tag) = page.split_once("id=\"events\"").expect("events");
+    let (_, tag) = page.split_once("id=\"payload\"").expect("events");
     let packed = tag.split(['>', '<']).nth(1).expect("their text");
     let packed = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, packed.trim()).expect("base64");
     String::from_utf8(miniz_oxide::inflate::decompress_to_vec_zlib(&packed).expect("zlib")).expect("text")

@@ -67,7 +67,7 @@ fn the_number_of_partitions_cannot_be_changed() {
     std::fs::write(node.config(), good.replace("partitions = 16", "partitions = 32")).expect("written");
     assert_contains_all(
         &start_error(&node),
-        &["partitions = 32", "founded with partitions = 16, which cannot change"],
+        &["partitions = 32", "bootstrapped with partitions = 16, which cannot change"],
     );
 }
 

@@ -28,7 +28,6 @@ use crate::flaw::Flaw;
 use crate::id::NodeId;
 
 /// A node that can store partitions.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claimant {
     pub node: NodeId,

@@ -8,7 +8,6 @@ use super::Partition;
 use crate::id::NodeId;
 
 /// A partition that changes its owner.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
     pub partition: Partition,
@@ -17,7 +16,6 @@ pub struct Move {
 }
 
 /// The number of partitions that a node owns before and after a change.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shares {
     pub node: NodeId,
@@ -27,7 +25,6 @@ pub struct Shares {
     pub after: u32,
 }
 
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moves {
     /// The partitions that change their owner, in order.

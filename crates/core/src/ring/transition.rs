@@ -22,7 +22,6 @@ use super::{HOMES_MAX, Partition, PreferenceList, Ring, RingError, Table, Token}
 use crate::id::NodeId;
 
 /// The sequence number of a ring state, starting at 1.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingEpoch(pub u64);
 
@@ -38,7 +37,6 @@ impl RingEpoch {
 ///
 /// Two states can have the same epoch if operators commit changes on both sides of a network partition. All
 /// nodes then choose the state with the higher fingerprint.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingVersion {
     pub epoch: RingEpoch,
@@ -53,7 +51,6 @@ impl fmt::Display for RingVersion {
 }
 
 /// The phase of a ring change.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Phase {
     /// The new homes fetch the data that they lack. Gets read from the old homes.
@@ -63,7 +60,6 @@ pub enum Phase {
 }
 
 /// The nodes that must receive a put.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
     /// The nodes that gets read from, which also coordinate puts. During a ring change, the last fallbacks

@@ -23,7 +23,7 @@ const DAMAGED_STORE_WAIT_INTERVALS: u32 = 60;
 /// A peer that is not serving this many gossip intervals after [`Config::start_wait`](crate::Config) has a
 /// stale disk too.
 const PEER_START_INTERVALS: u32 = 2;
-/// How many gossip intervals a node waits before it keeps unsafe data, so that peers in the same situation
+/// How many gossip intervals a node waits before it keeps suspect data, so that peers in the same situation
 /// reach the same verdict.
 const KEEP_DELAY_INTERVALS: u32 = 2;
 

@@ -40,10 +40,10 @@ pub(super) enum OtherMembers {
 ///
 /// | disk | peers' answers | other members | verdict |
 /// |---|---|---|---|
-/// | current | enough | | `Serve` |
-/// | behind | enough | | `Keep` |
-/// | unsafe | | need this disk | `KeepDespiteRisk` |
-/// | unsafe | | have all data | `Quarantine` |
+/// | `Current` | enough | | `Serve` |
+/// | `Behind` | enough | | `Keep` |
+/// | `Unsafe` | | need this disk | `KeepDespiteRisk` |
+/// | `Unsafe` | | have all data | `Quarantine` |
 /// | otherwise | | | `Wait` |
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {

@@ -17,6 +17,8 @@ fn text_from_a_scenario_is_escaped() {
     let data: serde_json::Value = serde_json::from_str(data).unwrap();
     assert_eq!(data["about"], hostile);
     assert!(!page.contains("<!--") && page.ends_with("</html>\n"));
+    // An empty icon keeps browsers from requesting one, and the link to the manual loads nothing.
+    let page = page.replace("href=\"data:,\"", "").replace("<a id=\"manual\" href=", "");
     for address in ["src=", "href=", "url(", "import(", "https:"] {
         assert!(!page.contains(address), "the page accesses the network: {address}");
     }
