@@ -90,7 +90,8 @@ impl Puts {
             return answer_caller(cx, caller, Err(error));
         }
         cx.env.retry_budget.on_request();
-        // If this disk may get the only copy, that must be on record in case it proves to be out of date.
+        // With W = 1, this disk may get the only copy. Note that, because if the disk proves to be an old
+        // snapshot, the node must send such writes to its peers before it discards the disk.
         cx.startup.on_put(cx.env.boot.number, request.needs.total);
         let op = cx.next_request(Requester::Puts);
         let (mut put, hint_home) = Put::new(cx, request, identity, vec![waiting], earlier_dot, &[]);
@@ -174,8 +175,8 @@ impl Puts {
         let later_context = if cx.has(Flaw::ContextOfLaterWrites) { self.latest_context(op) } else { None };
         let Some(put) = self.running.get_mut(&op) else { return };
         if put.is_met() && !put.callers.is_empty() {
-            // Two cases wait although W is met. A write that only this node has waits until the node has
-            // saved that it accepts such writes. A delete waits for replicas that were promised to miss no
+            // Two cases wait although W is met. A write that only this node has waits until the note made in
+            // `start` is on disk. A delete waits for replicas that were promised to miss no
             // deletes for a while (a lease).
             let is_only_copy = put.tally.by() == [cx.me()];
             if (is_only_copy && cx.startup.holds_back_unreplicated_writes()) || put.awaits_lease_holder(cx) {

@@ -54,7 +54,8 @@ impl Machines {
             }
             ClientOp::Put { context, value, options } => {
                 // A retry's attempt number becomes an entry in the causal history, so it is kept only if all
-                // members can prune such entries, and announce that *feature* (`Leases`, for data types).
+                // members can prune such entries, and announce that *feature*. For data types, it shares its
+                // flag with an unrelated one, `Leases`.
                 let feature =
                     if props.datatype.is_some() { Feature::Leases } else { Feature::NumberedAttempts };
                 let ttl = options.ttl.unwrap_or(props.ttl);

@@ -87,9 +87,10 @@ impl Put {
         let now = cx.time();
         let mut placement = cx.placement(&request.key, needs.n);
         let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
-        // During a ring change, a put needs a quorum in two sets of homes: the old ones, which serve reads,
-        // and the new (joint) ones. If a raise of N was cancelled, a put can still need the larger quorum.
-        // The homes and the next fallbacks then act as the second set, unless PW rules out fallbacks.
+        // During a ring change, a put needs a quorum in two sets of homes: those that serve reads, and the
+        // others (joint). A put also keeps the N and W that it started with, so if an increase of N has been
+        // cancelled, W can exceed the number of homes. The first `needs.n` nodes of the preference list then
+        // form the second set, unless the put needs more homes than remain.
         if needs.total > cx.n() && needs.homes_min() <= cx.n() && placement.joint.is_none() {
             placement.joint = Some(placement.list.with_homes(needs.n));
             n_of_sets = [cx.n(), needs.n];
