@@ -75,7 +75,8 @@ test("a planted bug shows its cause, passes without its fault, and the address o
   await waitFor(page, "#status", "first differ");
   assert.match(await textOf(page, "#badges"), /A ✗ 1 of 4 .* lost.*B ✓ 4 acknowledged writes, none lost/);
   await press(page, "Escape", "j", "j");
-  await page.waitForFunction(() => location.hash.includes("why=2"));
+  await page.click("#share");
+  assert.match(await textOf(page, "#why [aria-current=true]"), /^2/);
   const view = async (shown) => Promise.all(["#badges", "#results", "#details"].map((part) => textOf(shown, part)));
   const original = await view(page);
   const shared = (await open(page.url())).page;
