@@ -54,8 +54,8 @@ impl Machines {
             }
             ClientOp::Put { context, value, options } => {
                 // A retry's attempt number becomes an entry in the causal history, so it is kept only if all
-                // members can prune such entries, and announce that *feature*. For data types, it shares its
-                // flag with an unrelated one, `Leases`.
+                // members can prune such entries. They announce this with `NumberedAttempts` for plain
+                // values, and with `Leases` (one flag for several capabilities) for data types.
                 let feature =
                     if props.datatype.is_some() { Feature::Leases } else { Feature::NumberedAttempts };
                 let ttl = options.ttl.unwrap_or(props.ttl);
@@ -127,7 +127,8 @@ fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op
     let is_useful = |_: &Context| op.has_increment() && cx.env.cluster.has_feature(Feature::Leases);
     let attempt = attempt.filter(is_useful).unwrap_or_default();
     let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
-    // A coordinator on an earlier release expires the stored value as of this time.
+    // If the put is forwarded to an earlier release, that node uses `written_at` to decide whether the stored
+    // value has expired. So this must be the cluster's time, not this node's.
     let written_at = cx.cluster_time().for_reads;
     Write { request, context: attempt, value, written_at, expiry: cx.expiry_after(ttl) }
 }

@@ -78,6 +78,7 @@ impl ReplicaServer {
     /// good), and each write carries its sender's.
     pub fn is_fenced(cx: &mut Cx, from: NodeId, op: OpId, key: &Key, fence: u64) -> bool {
         let own = cx.env.cluster.fence;
+        // Only a planted bug sends `UNFENCED`.
         let is_unfenced = fence == UNFENCED;
         let is_refused = cx.env.write_barrier.bars(&cx.env.cluster, key, fence)
             || (is_unfenced && !cx.has(Flaw::RepairTreatsMissingAsStale));

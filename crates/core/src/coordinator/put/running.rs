@@ -87,10 +87,10 @@ impl Put {
         let now = cx.time();
         let mut placement = cx.placement(&request.key, needs.n);
         let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
-        // During a ring change, a put needs a quorum in two sets of homes: those that serve reads, and the
-        // others (joint). A put also keeps the N and W that it started with, so if an increase of N has been
-        // cancelled, W can exceed the number of homes. The first `needs.n` nodes of the preference list then
-        // form the second set, unless the put needs more homes than remain.
+        // During a ring change, `placement.joint` is a second set of homes that also needs a quorum. This
+        // `if` handles another case: an increase of N was cancelled after the put began, so W exceeds today's
+        // N. The first `needs.n` nodes of the preference list then form the second set, provided that at most
+        // N of the copies must be on homes.
         if needs.total > cx.n() && needs.homes_min() <= cx.n() && placement.joint.is_none() {
             placement.joint = Some(placement.list.with_homes(needs.n));
             n_of_sets = [cx.n(), needs.n];
@@ -152,7 +152,8 @@ impl Put {
                 self.tally.withdraw_vote(fallback);
             }
             self.tally.add_vote_in(node, role, sets);
-            // If a home has replaced the vote of this node, this node can vote for another home.
+            // Each home's slot counts one copy (its *vote*) towards W. If this node stood in for a home that
+            // has now replied, its copy can count for another home for which it has a hint.
             self.count_hinted_copy(me);
         }
     }
