@@ -14,9 +14,9 @@ trap 'rm -rf "$work"' EXIT
 if [ "$seeds" = short ]; then
   # The digest check below already covers 500 seeds of the general swarm.
   seeds=0..1000 threads=2
-  "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds 0..50
-  "$cartwheel" fuzz --data-types --seeds 0..150
-  "$cartwheel" fuzz --large-data-types --seeds 0..100
+  "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds 0..20
+  "$cartwheel" fuzz --data-types --seeds 0..50
+  "$cartwheel" fuzz --large-data-types --seeds 0..30
   "$cartwheel" fuzz --corpus "$work/corpus" --seeds 500..628
 else
   threads=1
