@@ -145,7 +145,7 @@ fn report_violations(trace: &Trace, verdict: &Verdict) {
     let Verdict { lost, diverged, resurrected, false_siblings, refused_but_done, .. } = verdict;
     lost.iter().for_each(|lost| trace.add_problem(&lost.why));
     diverged.iter().for_each(|cart| {
-        trace.add_problem(format_args!("the replicas of {} differ: {:?}", cart.key, cart.copies))
+        trace.add_problem(format_args!("the replicas of {} differ: {:?}", cart.key, cart.copies));
     });
     [resurrected, false_siblings, refused_but_done]
         .into_iter()
