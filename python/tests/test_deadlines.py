@@ -83,7 +83,7 @@ def test_a_simulated_run_inherits_nothing_from_the_one_before():
 
     def run():
         world = SlowNodes(99, 0)
-        SIMULATED.set(Simulated(object(), 2, world, world, on_error=lambda error: None))
+        SIMULATED.set(Simulated(object(), 2, world, world))
         cart.remove("x")
         cart.fetch()
         return world.sent

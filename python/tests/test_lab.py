@@ -97,7 +97,7 @@ def test_a_seed_that_does_not_end_is_reported(tmp_path):
     text = command("sim", "list", "--show", "two-sites").stdout
     (tmp_path / "long.toml").write_text(text.replace('duration = "12s"', 'duration = "500h"'))
     arguments = ["fuzz", "--scenario=long.toml", "--seeds=7..8"]
-    assert stop_after_first_line(arguments, "stderr", tmp_path, signal.SIGINT).count("seed 7 has not finished") == 2
+    assert stop_after_first_line(arguments, "stderr", tmp_path, signal.SIGINT).count("seed 7 has not ended") == 2
 
 
 def test_a_damaged_file_of_the_corpus_is_reported_and_skipped(tmp_path):

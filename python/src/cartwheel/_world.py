@@ -73,7 +73,7 @@ class Simulated:
     nodes: int
     world: World
     async_world: AsyncWorld
-    on_error: Callable[[Error], None]
+    on_error: Callable[[Error], None] = lambda error: None
     """Called when a request fails after all retries."""
     views: dict[object, Nodes] = field(default_factory=dict)
     """What each of the application's clients has learned about the nodes."""

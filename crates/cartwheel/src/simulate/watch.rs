@@ -118,7 +118,7 @@ impl Running {
     fn describe(&self, name: &str) -> String {
         let wall = self.began.elapsed().as_secs_f64();
         let simulated = self.simulated_ns.load(Ordering::Relaxed) as f64 / 1e9;
-        format!("{name} has not finished after {wall:.1} s, at {simulated:.1} s of simulated time")
+        format!("{name} has not ended after {wall:.1} s, at {simulated:.1} s of simulated time")
     }
 }
 

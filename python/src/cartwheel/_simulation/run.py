@@ -177,7 +177,7 @@ class Run:
             self.scheduler.end(TypeError(f"{name} returns a generator, which would never run; remove its `yield`"))
         elif result is False and visit.name == "check":
             place = f"{self._class.__name__}.check"
-            self._end(visit, {"failed": {"place": place, "message": "it returned False"}})
+            self._end(visit, {"failed": {"place": place, "message": "it has returned False"}})
         # A task that is cancelled before it starts drops its coroutines, which is not a bug.
         elif visit.dropped_coroutine and not visit.has_cancelled_task:
             self._end(visit, {"failed": visit.dropped_coroutine})
