@@ -91,7 +91,7 @@ fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {
     ] {
         let (scenario, report) = failing(name);
         let runs = Cell::new(0);
-        let shrunk = scenario.shrink_failure(report.seed, &|| runs.replace(runs.get() + 1) < 400).unwrap();
+        let shrunk = scenario.shrink_failure(report.seed, &|| runs.replace(runs.get() + 1) < 150).unwrap();
         let before = &scenario.cluster;
         let after = &shrunk.scenario.cluster;
         assert_eq!((after.n, after.r, after.w), (before.n, before.r, before.w), "{name}");

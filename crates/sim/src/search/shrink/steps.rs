@@ -74,7 +74,10 @@ fn keep_last_visits(scenario: &Scenario, key: u32, failure_ns: u64, visits_max: 
     let surplus = candidate.visit.len().saturating_sub(visits_max);
     candidate.visit.drain(..surplus);
     let first = candidate.visit.first()?.at.ns();
-    candidate.fault.retain(|fault| fault.at().ns() <= failure_ns && end_ns(fault) + WAIT_NS >= first);
+    // A clock stays wrong after its jump.
+    let still_acts =
+        |fault: &Fault| matches!(fault, Fault::ClockJump { .. }) || end_ns(fault) + WAIT_NS >= first;
+    candidate.fault.retain(|fault| fault.at().ns() <= failure_ns && still_acts(fault));
     candidate.duration = candidate.duration.min(Span::from_ns(failure_ns + WAIT_NS));
     let begin_ns = event_times(&candidate).min()?.ns().saturating_sub(WAIT_NS);
     Some(move_times(&candidate, |ns| ns.saturating_sub(begin_ns)))
