@@ -98,7 +98,7 @@ fn a_backup_that_is_restored_on_one_node_only_is_merged() {
     cluster.nodes[1].lose_disk();
     assert!(restore(&cluster, 1, "old").status.success());
     cluster.nodes[1].start();
-    wait_until("the stale copy is detected", || cluster.nodes[1].log().contains("it is a stale copy"));
+    cluster.nodes[1].wait_until_logged("it is a stale copy");
     wait_until("n2 has caught up", || {
         let status = cluster.nodes[1].get_page::<serde_json::Value>("status");
         status["recovering"] == 0 && status["fetches"] == 0 && status["serves"] == true
@@ -151,7 +151,7 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
     // This node starts alone, because it would learn the right address if its own n2 connected to it.
     copies[0].spawn();
     let refused = r#"cluster "trial" called cluster "test""#;
-    wait_until("the copy has contacted the original", || original.nodes[1].log().contains(refused));
+    original.nodes[1].wait_until_logged(refused);
     copies[1..].iter_mut().for_each(Node::spawn);
     copies.iter_mut().for_each(Node::wait_until_ready);
     wait_until_all_are_connected(&copies);

@@ -92,8 +92,17 @@ impl Node {
         self.dir.join("node.toml")
     }
 
+    /// Returns the log so far. A separate thread writes it, so a line may appear only after the event that it
+    /// reports is visible elsewhere. Use [`Self::wait_until_logged`] to expect a line.
     pub fn log(&self) -> String {
         fs::read_to_string(self.dir.join("log")).unwrap_or_default()
+    }
+
+    /// Waits until the log contains `text`, ignoring the escaping of quotes.
+    pub fn wait_until_logged(&self, text: &str) {
+        wait_until(&format!("{} has logged {text:?}", self.name), || {
+            self.log().replace('\\', "").contains(text)
+        });
     }
 
     pub fn configure(&self, cluster: &str, members: &[(&str, SocketAddr)]) {

@@ -53,7 +53,7 @@ fn the_scrub_finds_a_flipped_bit_and_the_node_fetches_only_that_block() {
     write(&cluster, KEYS, 3);
     let node = &cluster.nodes[1];
     flip_bit(node, 50);
-    wait_until("n2 has repaired its table", || node.log().contains("399 records could be read, with 1 gaps"));
+    node.wait_until_logged("399 records could be read, with 1 gaps");
     wait_until_caught_up(node);
     assert!(
         get(node.http, "/metrics").expect("answered").body.contains("\ncartwheel_files_damaged_total 1\n")
@@ -131,10 +131,13 @@ fn security_stays_on_whichever_files_with_the_clusters_state_are_lost() {
             wait_until("the node is ready", || {
                 get(node.http, "/ready").is_ok_and(|ready| ready.status == 200)
             });
-            assert_eq!(
-                (status(node), node.log().contains("has lost the cluster's users")),
-                (Some(426), !has_users)
-            );
+            assert_eq!(status(node), Some(426));
+            let warning = "has lost the cluster's users";
+            if has_users {
+                assert!(!node.log().contains(warning));
+            } else {
+                node.wait_until_logged(warning);
+            }
         }
     }
 }

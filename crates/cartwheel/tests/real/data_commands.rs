@@ -133,7 +133,7 @@ fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[0];
     set_props(node, "old", &json!({ "w": "all", "alow_mult": false }));
-    wait_until("the log reports the typo", || node.log().contains("(did you mean allow_mult?)"));
+    node.wait_until_logged("(did you mean allow_mult?)");
     let keys: Vec<String> = (0..600).map(|number| format!("k{number:03}")).collect();
     for key in &keys {
         assert_eq!(

@@ -84,12 +84,15 @@ fn stuck_cluster() -> Cluster {
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     assert!(String::from_utf8_lossy(&refused.stderr).contains("will not fit on the disks of n1, n2, n3"));
     operator.cluster_command_output(&["commit", "--force"]);
-    for name in ["n1", "n2", "n3"] {
-        wait_until_ok("`transfers` names the full disk", || {
-            let shown = operator.cluster_command_output(&["transfers"]);
-            if shown.contains(&format!("the disk of {name} is full")) { Ok(()) } else { Err(shown) }
-        });
-    }
+    // How much a disk holds depends on the order of its merges, so one of them may take all the data.
+    wait_until_ok("`transfers` names the full disk of each node that is still fetching", || {
+        let shown = operator.cluster_command_output(&["transfers"]);
+        let is_full = |node: &Node| shown.contains(&format!("the disk of {} is full", node.name));
+        let is_fetching = |node: &Node| shown.contains(&format!("waiting: {} has fetched", node.name));
+        let is_stuck = nodes[..3].iter().any(|node| is_fetching(node) && is_full(node));
+        let is_moving = nodes[..3].iter().any(|node| is_fetching(node) && !is_full(node));
+        if is_stuck && !is_moving { Ok(()) } else { Err(shown) }
+    });
     Cluster { nodes, dir }
 }
 

@@ -68,8 +68,8 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     cluster.wait_until_quiet();
     wait_until_ok("each key has three copies", || check_placement(&cluster, KEYS + 4));
     assert!(refusal(&cluster.nodes[0], &["raise-n", "2"]).contains('3'));
+    cluster.nodes[0].wait_until_logged("would bootstrap a new cluster");
     cluster.nodes[0].kill();
-    assert!(cluster.nodes[0].log().contains("would bootstrap a new cluster"));
     cluster.nodes[0].configure("test", &[("n2", cluster.nodes[1].peer)]);
     cluster.nodes[0].lose_disk();
     cluster.nodes[0].start();

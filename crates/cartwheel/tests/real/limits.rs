@@ -76,6 +76,7 @@ fn thousands_of_half_open_connections_do_not_stop_clients_and_need_little_memory
     assert!(node.memory() < before + (100 << 20), "{} bytes, {before} before", node.memory());
     let refused = node.status()["strangers"]["clients_refused"].as_u64().expect("a number");
     assert!(refused >= 3_700, "only {refused} were evicted");
+    node.wait_until_logged("closed to make room for others");
     let lines = node.log().lines().filter(|line| line.contains("closed to make room for others")).count();
     assert!((1..=500).contains(&lines), "{lines} log lines for {refused} evicted connections");
 }
@@ -88,7 +89,7 @@ fn slow_oversized_and_invalid_requests_are_refused() {
     let put = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\n";
 
     assert_eq!(send_bytes(&node, b"GET /ping HTTP/1.1\r\nX-Slow: "), "", "a head that never ends");
-    wait_until("the slow head is logged", || node.log().contains("no complete request arrived in time"));
+    node.wait_until_logged("no complete request arrived in time");
     let slow = send_bytes(&node, format!("{put}Content-Length: 10\r\n\r\nmilk").as_bytes());
     assert!(slow.starts_with("HTTP/1.1 408"), "a body that never ends: {slow}");
     let long = send_bytes(&node, format!("{put}X-Riak-Meta-A: {}\r\n\r\n", "a".repeat(20_000)).as_bytes());
@@ -103,7 +104,7 @@ fn slow_oversized_and_invalid_requests_are_refused() {
     );
     let random: Vec<u8> = (0..200_u32).map(|i| (i.wrapping_mul(2_654_435_761) >> 13) as u8 | 0x80).collect();
     send_bytes(&node, &random);
-    wait_until("the random bytes are logged", || node.log().contains("the request is not valid HTTP"));
+    node.wait_until_logged("the request is not valid HTTP");
     assert_eq!(get(node.http, "/ping").expect("answered").status, 200);
 }
 
@@ -187,5 +188,5 @@ fn a_client_that_does_not_read_its_response_is_disconnected() {
     unread.write_all(list.as_bytes()).expect("sent");
     wait_until("the client that reads nothing of its stream is disconnected", || refused() == before + 2);
     let reason = "has not read its response for 1000 ms";
-    assert_eq!(node.log().matches(reason).count(), 2, "{}", node.log());
+    wait_until("both clients are logged", || node.log().matches(reason).count() == 2);
 }

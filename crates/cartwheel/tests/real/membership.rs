@@ -164,7 +164,7 @@ fn assert_removed_member_is_refused(cluster: &mut Cluster) {
     let refused = put(returned.http, "/buckets/b/keys/0", None, "stale").expect("answered");
     assert_eq!(refused.status, 503, "{refused:?}");
     assert!(refused.body.contains("not a member"), "{refused:?}");
-    assert!(returned.log().contains("this node was removed from the cluster"), "{}", returned.log());
+    returned.wait_until_logged("this node was removed from the cluster");
     let refused = returned.cluster_command(&["plan"]);
     assert_eq!(refused.status.code(), Some(1));
     let again = cluster.nodes[0].cluster_command(&["join", "n2"]);

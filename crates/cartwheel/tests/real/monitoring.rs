@@ -143,5 +143,5 @@ fn a_waiting_founding_member_reports_who_is_missing() {
     assert!(!nodes[0].log().contains("ready"), "{}", nodes[0].log());
     nodes[1].start();
     wait_until("two of three are enough", || nodes[0].cluster_command(&["ready"]).status.success());
-    wait_until("readiness is logged", || nodes[0].log().contains("ready: takes client requests"));
+    nodes[0].wait_until_logged("ready: takes client requests");
 }

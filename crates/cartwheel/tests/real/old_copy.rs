@@ -51,7 +51,7 @@ fn a_stale_disk_is_quarantined_and_deleted_keys_do_not_return() {
     let mut own = get(cluster.http(2), &format!("{KEPT}?r=1")).expect("answered").values();
     own.sort_unstable();
     assert_eq!(own, ["eggs", "milk"]);
-    assert!(cluster.nodes[2].log().contains("lacks writes that, according to its peers, it had at start 2"));
+    cluster.nodes[2].wait_until_logged("lacks writes that, according to its peers, it had at start 2");
 }
 
 #[test]

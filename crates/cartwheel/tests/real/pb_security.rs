@@ -114,7 +114,7 @@ fn wrong_passwords_and_early_requests_end_the_connection() {
         "unknown user \"mallory\"",
         "user \"bob\" needs a certificate, but sent none",
     ] {
-        wait_until(&format!("{logged:?} is logged"), || node.log().replace('\\', "").contains(logged));
+        node.wait_until_logged(logged);
     }
 
     // An attacker between a client and the node could insert requests before TLS starts. The node must not
@@ -168,7 +168,7 @@ fn a_connection_ends_when_the_password_of_its_user_changes() {
     assert_eq!(result, Err("Security is enabled, please authenticate first".to_owned()));
     assert!(alice.has_hung_up());
     let reason = "the password of user \"alice\" has changed since the login";
-    wait_until("it is logged", || node.log().replace('\\', "").contains(reason));
+    node.wait_until_logged(reason);
     assert_eq!(bob.ask_bare(code::PING_REQ), Ok(code::PING_RESP), "bob's login is still valid");
     let mut alice = connect_with_tls(pb, &Tls::new(&authority, None));
     assert_eq!(log_in(&mut alice, "alice", "bread"), Ok(code::AUTH_RESP));

@@ -136,7 +136,7 @@ fn users_can_only_do_what_they_have_permissions_for() {
         if status == 403 {
             assert_eq!(body, format!("Permission denied: {reason}"));
         }
-        wait_until(&format!("{reason:?} is logged"), || node.log().replace('\\', "").contains(reason));
+        node.wait_until_logged(reason);
     }
     assert_eq!(request(&anybody, "GET", "/cartwheel/status", Some("oscar:milk")).0, 200);
     let log = node.log();

@@ -31,6 +31,7 @@ fn a_key_with_too_many_siblings_refuses_writes_until_a_client_reconciles_them() 
     let why = client.ask::<RpbPutResp>(&pb::put("carts", "alice", &value)).expect_err("refused, too");
     assert_eq!(why, refused.body.trim_end());
     assert_eq!(node.count("siblings_refused"), 2);
+    node.wait_until_logged("siblings pile up");
     assert_eq!(node.log().matches("siblings pile up").count(), 1, "{}", node.log());
 
     let read = get(node.http, PATH).expect("answered");

@@ -10,7 +10,7 @@ fn a_node_ignores_sighup_and_still_stops_cleanly() {
     let mut cluster = Cluster::of_three();
     let path = "/buckets/b/keys/k";
     cluster.nodes[0].signal(Signal::HUP);
-    wait_until("the node has logged the signal", || cluster.nodes[0].log().contains("SIGHUP is ignored"));
+    cluster.nodes[0].wait_until_logged("SIGHUP is ignored");
     assert_eq!(put(cluster.http(0), &format!("{path}?w=all"), None, "milk").expect("answered").status, 204);
     assert_eq!(get(cluster.http(0), path).expect("answered").values(), ["milk"]);
     assert!(cluster.nodes[0].terminate().success());

@@ -91,9 +91,7 @@ fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
 fn with_riaks_defaults_only_buckets_with_a_type_return_siblings() {
     let cluster = Cluster::of_three_with(&["riak_defaults = true"]);
     let n1 = &cluster.nodes[0];
-    assert!(
-        n1.log().contains("riak_defaults: an untyped bucket shows only one of several concurrent writes")
-    );
+    n1.wait_until_logged("riak_defaults: an untyped bucket shows only one of several concurrent writes");
     assert!(n1.admin(&["bucket-type", "create", "plain"]).0);
     assert!(n1.admin(&["bucket-type", "activate", "plain"]).0);
     for (path, status) in [("/buckets/b/keys/k", 200), ("/types/plain/buckets/b/keys/k", 300)] {
