@@ -24,14 +24,6 @@ cp -r "$target/doc" "$site/api"
 find "$site/api" -name '*.html' -exec sed -i -E \
   -e 's/<a href="([A-Za-z_]+::[A-Za-z_:]+|dispatcher#[a-z-]+)"/<a/g' \
   -e 's#<script src="[./]*trait\.impl/[^"]*StatefulReadPolicy\.js"[^>]*></script>##' {} +
-# Rustdoc copies the docs of other crates' traits without resolving their links, and refers to a list of
-# implementors that it does not write if there are none.
-find "$site/api" -name '*.html' -exec sed -i -E \
-  -e 's|href="dispatcher#|href="https://docs.rs/tracing/latest/tracing/dispatcher/#|g' \
-  -e 's#href="(futures_core::stream::Stream|Stream::poll_next)"#href="https://docs.rs/futures-core/latest/futures_core/stream/trait.Stream.html"#g' {} +
-grep -rhoE 'trait\.impl/[^"]+\.js' "$site/api" --include='trait.*.html' | while read -r list; do
-  [ -e "$site/api/$list" ] || install -D -m 644 /dev/null "$site/api/$list"
-done
 echo '<!doctype html><meta http-equiv="refresh" content="0; url=../more.html">' >"$site/api/index.html"
 
 ci/playground.sh

@@ -211,7 +211,7 @@ impl Cx<'_> {
     }
 
     /// Returns the deadline of a request with this timeout.
-    pub fn expiry(&self, timeout: Duration) -> Instant {
+    pub fn deadline_after(&self, timeout: Duration) -> Instant {
         self.time() + timeout.min(self.longest_timeout())
     }
 

@@ -100,7 +100,7 @@ struct Get {
 pub(crate) enum GetCaller {
     Client(CallId, SloppyReads),
     /// A put that has to read the key first.
-    Condition(Box<ConditionalPut>),
+    Put(Box<ConditionalPut>),
 }
 
 /// A put that was waiting for a get, with the result of that get. `None` if there is no put to resume.
@@ -323,7 +323,7 @@ impl Get {
                 cx.reply(call, result);
                 None
             }
-            GetCaller::Condition(mut put) => {
+            GetCaller::Put(mut put) => {
                 put.is_applied = put.put.write.dot_in(&self.merged, None).is_some();
                 Some((put, result))
             }

@@ -19,7 +19,7 @@ impl Machines {
     pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest, sloppy_reads: SloppyReads) {
         // Background work is throttled in favor of clients.
         cx.foreground_request();
-        let expires_at = cx.expiry(request.timeout.unwrap_or(cx.env.config.request_timeout));
+        let expires_at = cx.deadline_after(request.timeout.unwrap_or(cx.env.config.request_timeout));
         if request.timeout.is_some() {
             cx.env.calls_with_timeout.insert(request.call);
         }

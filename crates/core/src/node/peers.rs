@@ -14,12 +14,12 @@ use crate::transit::LinkMessage;
 impl Machines {
     pub(super) fn on_peer(&mut self, cx: &mut Cx, from: NodeId, mut message: Message) {
         // A node on an empty disk must not found a new cluster while peers treat it as a member of theirs.
-        self.gossip.note_caller(cx, from, &message);
+        self.gossip.detect_former_peer(cx, from, &message);
         // Former members are ignored, because their data may include values that have since been deleted and
         // reaped (their tombstones removed). The exception is a write marked as one that only they may have.
         // If this node has left, it must not store anything, because it could not hand it off.
         let cluster = &cx.env.cluster;
-        let is_gone = (cluster.is_gone(from) && !rescued_write::take_mark(from, &mut message))
+        let is_gone = (cluster.is_gone(from) && !rescued_write::take_rescue_mark(from, &mut message))
             || cluster.is_gone(cx.me());
         if is_gone && !matches!(message, Message::Membership(_)) {
             return;

@@ -76,7 +76,7 @@ impl Machines {
         let options = ReadOptions { n: Some(n), ..ReadOptions::default() };
         let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
         self.gets.admit(cx, &key, needs.needs)?;
-        self.gets.start(cx, GetCaller::Condition(Box::new(put)), key, needs, expires_at);
+        self.gets.start(cx, GetCaller::Put(Box::new(put)), key, needs, expires_at);
         Ok(())
     }
 

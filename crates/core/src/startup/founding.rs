@@ -21,7 +21,7 @@ impl Startup {
 
     /// Postpones the bootstrap if `message` shows that an unknown node treats this one as a member. Joining
     /// nodes send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
-    pub fn note_caller(&mut self, env: &Env, now: Instant, from: NodeId, message: &Message) -> bool {
+    pub fn detect_former_peer(&mut self, env: &Env, now: Instant, from: NodeId, message: &Message) -> bool {
         let is_former_peer = !self.is_serving()
             && is_sole_founder(env)
             && !matches!(message, Message::Membership(_))

@@ -54,8 +54,8 @@ impl Startup {
     }
 
     /// Records that this node coordinates a put with the quorum `w` in `boot`.
-    pub fn on_put(&mut self, boot: u64, w: u8) {
-        self.unreplicated.on_put(boot, w);
+    pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
+        self.unreplicated.record_write_quorum(boot, w);
     }
 
     pub fn holds_back_unreplicated_writes(&self) -> bool {
@@ -91,7 +91,7 @@ impl UnreplicatedWrites {
         self.boots.filter(|_| self.must_be_saved)
     }
 
-    pub fn on_put(&mut self, boot: u64, w: u8) {
+    pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
         if w > 1 && (self.unheard.is_empty() || self.to_save().is_some()) {
             return;
         }
@@ -141,24 +141,24 @@ mod tests {
     #[test]
     fn only_a_node_that_has_not_heard_from_all_saves_before_it_acknowledges() {
         let mut writes = UnreplicatedWrites::default();
-        writes.on_put(4, 1);
+        writes.record_write_quorum(4, 1);
         assert_eq!((writes.awaits_save, writes.to_save()), (false, None));
 
         let mut writes = UnreplicatedWrites { unheard: [NodeId(2)].into(), ..UnreplicatedWrites::default() };
-        writes.on_put(4, 1);
+        writes.record_write_quorum(4, 1);
         writes.on_saved(None);
         assert!(writes.awaits_save, "that save had begun earlier");
         writes.on_saved(writes.to_save());
-        writes.on_put(4, 1);
+        writes.record_write_quorum(4, 1);
         assert!(!writes.awaits_save);
     }
 
     #[test]
     fn writes_in_isolation_count_as_unheard_until_all_members_have_accepted_the_disk() {
         let mut writes = UnreplicatedWrites { unheard: [NodeId(2)].into(), ..UnreplicatedWrites::default() };
-        writes.on_put(4, 1);
+        writes.record_write_quorum(4, 1);
         writes.on_known_to_majority(false);
-        writes.on_put(4, 1);
+        writes.record_write_quorum(4, 1);
         writes.unheard.clear();
         writes.on_stale_disk();
         writes.on_known_to_majority(true);
@@ -173,7 +173,7 @@ mod tests {
             are_shared: false,
         }));
         let heard = Some(UnreplicatedBoots { first: 4, were_heard: true, are_shared: false });
-        writes.on_put(5, 1);
+        writes.record_write_quorum(5, 1);
         writes.on_known_to_majority(true);
         assert_eq!(writes.to_save(), heard);
         writes.on_known_to_majority(false);

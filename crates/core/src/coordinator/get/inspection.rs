@@ -36,7 +36,7 @@ impl Gets {
 
     pub fn conditional_puts(&self) -> impl Iterator<Item = &PutRequest> {
         self.running.values().filter_map(|get| {
-            if let GetCaller::Condition(waiting) = get.caller.as_ref()? { Some(&waiting.put) } else { None }
+            if let GetCaller::Put(waiting) = get.caller.as_ref()? { Some(&waiting.put) } else { None }
         })
     }
 

@@ -10,7 +10,7 @@ impl Get {
     /// delete. Under a sloppy quorum any R homes may have missed one, so it reads from all homes and the
     /// first fallback.
     pub(super) fn is_read_before_update(&self) -> bool {
-        matches!(&self.caller, Some(GetCaller::Condition(put)) if matches!(put.purpose, ReadPurpose::CatchUp))
+        matches!(&self.caller, Some(GetCaller::Put(put)) if matches!(put.purpose, ReadPurpose::CatchUp))
     }
 
     /// Asks all homes if only recovering members have returned the value, because those may have forgotten

@@ -17,11 +17,11 @@ impl Gets {
         get.digests.state_wait = get.digests.state_wait.max(cx.env.config.replica_timeout);
         let caller = match &get.caller {
             Some(GetCaller::Client(call, _)) => Caller::Client(*call),
-            Some(GetCaller::Condition(waiting)) => waiting.caller,
+            Some(GetCaller::Put(waiting)) => waiting.caller,
             None => return,
         };
         let Some(mut at) = cx.grant_time_for_transit(caller, get.timing.started_at) else { return };
-        if let Some(GetCaller::Condition(waiting)) = &mut get.caller {
+        if let Some(GetCaller::Put(waiting)) = &mut get.caller {
             waiting.put.expires_at = waiting.put.expires_at.max(at);
             // Leave half of the time for the put.
             at = cx.time() + at.since(cx.time()) / 2;

@@ -33,7 +33,7 @@ impl Puts {
         if let Some(needs) = put.next_needs() {
             put.request.needs = needs;
             // The new W may leave the only copy on this disk, which must be on record.
-            cx.startup.on_put(cx.env.boot.number, needs.total);
+            cx.startup.record_write_quorum(cx.env.boot.number, needs.total);
         }
         let callers = core::mem::take(&mut put.callers);
         let request = put.request.clone();

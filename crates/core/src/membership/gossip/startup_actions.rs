@@ -130,8 +130,8 @@ impl Gossip {
         has_compared
     }
 
-    pub fn note_caller(&mut self, cx: &mut Cx, from: NodeId, message: &Message) {
-        if cx.startup.note_caller(cx.env, cx.now.monotonic, from, message) {
+    pub fn detect_former_peer(&mut self, cx: &mut Cx, from: NodeId, message: &Message) {
+        if cx.startup.detect_former_peer(cx.env, cx.now.monotonic, from, message) {
             self.peers_to_greet.insert(from);
         }
     }
