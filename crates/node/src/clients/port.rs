@@ -52,8 +52,11 @@ impl ClientPort {
                 ((mut stream, from), slot) = accepted => {
                     let accepted_at = tokio::time::Instant::now();
                     let mut permit = self.limiter.try_acquire();
-                    let (api, stop, queue) = (Arc::clone(&api), stop.clone(), Arc::clone(&queue));
-                    let (protocol, tls) = (self.protocol, self.tls.clone());
+                    let api = Arc::clone(&api);
+                    let stop = stop.clone();
+                    let queue = Arc::clone(&queue);
+                    let protocol = self.protocol;
+                    let tls = self.tls.clone();
                     tokio::spawn(async move {
                         if permit.is_none() {
                             permit = queue.wait(&mut stream, stop.clone()).await;
@@ -62,7 +65,8 @@ impl ClientPort {
                         drop(slot);
                         let origin = Origin { address: from.ip(), proof: Proof::NoTls };
                         let stream = ClientSocket::new(stream, accepted_at);
-                        let (socket, permit) = (stream.view(), Arc::new(permit));
+                        let socket = stream.view();
+                        let permit = Arc::new(permit);
                         let client = ClientConnection { api, from, origin, socket, permit, stop };
                         match protocol {
                             Protocol::Http => http::serve(stream, client, &tls).await,
