@@ -2,7 +2,7 @@
 
 use rustix::process::Signal;
 
-use crate::cluster::{Cluster, wait_until};
+use crate::cluster::Cluster;
 use crate::http::{get, put};
 
 #[test]
