@@ -49,6 +49,8 @@ struct Account {
     /// The entries whose writes were retried. An attempt can still reach a node after the entry was deleted
     /// and reaped.
     repeated: Entries,
+    /// The entries that were written with a TTL.
+    expiring: Entries,
     is_pruned: bool,
     /// The context of the last write.
     seen: VersionVector,
@@ -134,6 +136,7 @@ impl LedgerOracle {
             Intent::Import(..) | Intent::Delete => {}
         }
         if expires {
+            account.expiring |= account.written;
             pending.present = 0;
             claims.present *= u64::from(!account.is_data_type);
         }
@@ -149,9 +152,7 @@ impl LedgerOracle {
         self.0.get_mut(key).into_iter().for_each(|account| _ = account.readers.insert(node));
     }
 
-    /// Called when `node` has applied `update`. If its copy had missed a delete, its counts survive along
-    /// with a new increment, as does a grow-only value. However, a home with a pending hint must at least
-    /// have tried to read the key first.
+    /// Called when `node` has applied `update`.
     pub fn on_update(
         &mut self,
         (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
@@ -172,13 +173,11 @@ impl LedgerOracle {
             account.claims.absent &= !applied_again;
         }
         let WriteContent::Changed(mutation) = &write.value else { return };
-        let has_hint = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
-        let must_read = snapshot.homes(key).contains(&node)
-            && snapshot.processes.iter().any(|process| process.exists && has_hint(&process.disk));
-        if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. })
-            && (!must_read || account.readers.contains(&node))
-        {
-            account.claims.absent &= !entries::of(before);
+        if write.expiry != Expiry::NEVER {
+            account.on_expiring_update(entries::of(after));
+        }
+        if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. }) {
+            account.on_grow_only_update((snapshot, node), key, entries::of(before), findings);
         }
     }
 
@@ -284,6 +283,37 @@ impl LedgerOracle {
 }
 
 impl Account {
+    /// If the coordinator's copy had missed a delete, the entries that it `held` survive along with a new
+    /// increment or grow-only element. However, a home with a pending hint must at least have tried to read
+    /// the key first, unless its stale disk says that there is no other member to ask.
+    fn on_grow_only_update(
+        &mut self,
+        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
+        key: &Key,
+        held: Entries,
+        findings: &mut Findings,
+    ) {
+        let has_hint = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
+        let must_read = snapshot.homes(key).contains(&node)
+            && snapshot.processes.iter().any(|process| process.exists && has_hint(&process.disk));
+        if must_read && !self.readers.contains(&node) && self.claims.absent & held != 0 {
+            if snapshot.status(node).is_none_or(|status| status.cluster().ring.members() != [node]) {
+                return;
+            }
+            findings.exempt(Exemption::OldDataKept);
+        }
+        self.claims.absent &= !held;
+    }
+
+    /// A data type expires as a whole by the TTL of its last update. If that update had an unknown outcome, it
+    /// can be applied after later ones without a TTL, and then their entries expire with it.
+    fn on_expiring_update(&mut self, covered: Entries) {
+        if self.expiring & self.repeated != 0 {
+            self.claims.present &= !covered;
+            self.pending.present &= !covered;
+        }
+    }
+
     /// A tombstone that is no longer on any disk or in any message can still be held by a get, which then
     /// read-repairs the key with it. It is concurrent with the last write, and may win in a single-value
     /// bucket.
@@ -363,6 +393,46 @@ mod tests {
         assert!(!must_stay(Value::Tombstone, 2));
         assert!(must_stay(Value::Tombstone, 1));
         assert!(must_stay(Value::Data("old".into()), 2));
+    }
+
+    #[test]
+    fn only_a_late_update_with_a_ttl_may_make_permanent_entries_expire() {
+        let first = entries::entry(1);
+        let second = entries::entry(2);
+        let must_stay = |expiring, repeated, covered| {
+            let claims = Claims { present: second, ..Claims::default() };
+            let mut account = Account { claims, expiring, repeated, ..Account::default() };
+            account.on_expiring_update(covered);
+            account.claims.present == second
+        };
+        assert!(!must_stay(first, first, first | second));
+        assert!(must_stay(first, first, first), "the update did not see the entry");
+        assert!(must_stay(first, 0, first | second), "the update was acknowledged in time");
+        assert!(must_stay(0, first, first | second), "the client asked for no TTL");
+    }
+
+    #[test]
+    fn a_home_with_a_hint_may_skip_its_read_only_if_it_knows_no_other_member() {
+        let stays_deleted = |nodes: u8| {
+            let text = format!(
+                "name = 'ledger'\nabout = ''\nduration = '100ms'\nsettle = '60s'
+                cluster = {{ nodes = {nodes}, n = {nodes}, r = 1, w = 1 }}
+                workload.registers = {{ keys = 1, clients = 1, rate = 100 }}"
+            );
+            let scenario = Scenario::parse("ledger", &text).unwrap();
+            let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+            simulator.run();
+            let holder = simulator.nodes.iter_mut().last().unwrap();
+            holder.disk.hint_index.entry(NodeId(1)).or_default().insert(key());
+            let mut account =
+                Account { claims: Claims { absent: 1, ..Claims::default() }, ..Account::default() };
+            simulator.inform(|_, snapshot| {
+                account.on_grow_only_update((snapshot, NodeId(1)), &key(), 1, &mut Findings::default());
+            });
+            account.claims.absent == 1
+        };
+        assert!(!stays_deleted(1));
+        assert!(stays_deleted(2));
     }
 
     #[test]
