@@ -31,7 +31,8 @@ pub(crate) struct Leases {
     round: Option<Round>,
     /// This node is caught up until this time.
     held_until: (Instant, WallTime),
-    /// Whether the last finished round lacked a grant.
+    /// Whether the last finished round lacked a grant. This is assumed until the first round after a start
+    /// succeeds, because a member may have been unreachable since before the restart.
     has_failed: bool,
     /// When the last lease expires that each peer may have from this node.
     granted_until: BTreeMap<NodeId, Instant>,
@@ -71,7 +72,7 @@ impl Leases {
         }
         let round = Round { op, began_at: cx.now, unanswered: peers };
         let last = cx.env.leases.round.replace(round);
-        cx.env.leases.has_failed = last.is_some_and(|round| !round.unanswered.is_empty());
+        cx.env.leases.has_failed = last.is_none_or(|round| !round.unanswered.is_empty());
         Self::on_grant(cx, me, op);
     }
 

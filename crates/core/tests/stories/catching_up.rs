@@ -134,8 +134,9 @@ fn a_node_that_is_cut_off_counts_only_what_it_can_acknowledge() {
     assert_eq!(sum(&mut cluster), 1);
 }
 
-#[test]
-fn a_retry_without_a_number_counts_once_after_many_increments_during_a_partition() {
+/// Counts an increment on both sides of a partition, and many others on the majority's side. `interlude` runs
+/// before the last of them.
+fn assert_unnumbered_retry_counts_once(interlude: impl FnOnce(&mut TestCluster)) {
     const AMOUNT: i64 = 1 << 32;
     let mut cluster = settled_cluster(3);
     increment(&mut cluster, 3, 1);
@@ -143,11 +144,26 @@ fn a_retry_without_a_number_counts_once_after_many_increments_during_a_partition
     increment_with(&mut cluster, 3, AMOUNT as u128, AMOUNT, Quorum::Default);
     increment(&mut cluster, 1, AMOUNT);
     let last = 2 * REQUESTS_MAX as i64;
-    for amount in 2..=last {
+    for amount in 2..last {
         cluster.advance(SHORT / 30);
         increment(&mut cluster, 1, amount);
     }
+    interlude(&mut cluster);
+    increment(&mut cluster, 1, last);
     cluster.cut.clear();
     cluster.advance(LONG);
     assert_eq!(sum(&mut cluster), (AMOUNT + (1..=last).sum::<i64>()).into());
+}
+
+#[test]
+fn a_retry_without_a_number_counts_once_after_many_increments_during_a_partition() {
+    assert_unnumbered_retry_counts_once(|_| {});
+}
+
+#[test]
+fn a_retry_without_a_number_counts_once_if_its_coordinator_restarts_during_the_partition() {
+    assert_unnumbered_retry_counts_once(|cluster| {
+        cluster.restart(1);
+        cluster.advance(LONG);
+    });
 }
