@@ -217,7 +217,9 @@ impl DataType {
             return Err(Refusal::TooDeep { max: DEPTH_MAX });
         }
         let seen = edit.mutation.context.as_ref().map(|context| &context.0);
-        let mut run = OpRun { edit, seen, path: Vec::new(), deferred: Vec::new() };
+        // The context of an expired value lists no generations, but a merge may have renewed their content.
+        let removable = seen.map(|seen| seen.with_generations_of(&self.clock));
+        let mut run = OpRun { edit, seen: removable.as_ref(), path: Vec::new(), deferred: Vec::new() };
         self.state.change(|selection| selection.add_op(op), |state| run.change(state, op))?;
 
         let max = edit.limits.deferred_max;

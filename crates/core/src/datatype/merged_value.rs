@@ -96,6 +96,11 @@ impl MergedValue {
         Dot { actor: current.unwrap_or_else(|| lane.generation(dot.counter)), ..dot }
     }
 
+    /// Returns the causal histories of the deletes and plain values among the siblings.
+    pub(crate) fn deleted(&self) -> &VersionVector {
+        &self.deleted
+    }
+
     /// Returns the dots of the versions that the next change leaves as its siblings.
     pub(crate) fn staying(&self) -> &[Dot] {
         &self.staying

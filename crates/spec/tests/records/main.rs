@@ -107,6 +107,28 @@ fn a_retry_at_a_node_that_has_missed_an_expiry_does_not_bring_the_replaced_value
     run(&setup, &steps).unwrap();
 }
 
+/// Runs the short history of `seed`. The tests below name seeds whose cases are too rare for the default range.
+fn check_seed(seed: u64) {
+    check_all(seed..seed + 1, steps::short_history);
+}
+
+#[test]
+fn a_blind_write_does_not_delete_what_expired_on_its_node_and_was_renewed_on_another() {
+    check_seed(17_910);
+    check_seed(79_494);
+}
+
+#[test]
+fn a_remove_covers_content_that_had_expired_for_its_read_and_was_renewed_since() {
+    check_seed(27_020);
+    check_seed(84_199);
+}
+
+#[test]
+fn a_counter_remembers_a_retry_that_it_knows_only_from_a_delete() {
+    check_seed(18_670);
+}
+
 #[test]
 fn expired_values_do_not_pile_up_beside_content_that_stays() {
     const TTL: u64 = 20;

@@ -107,8 +107,11 @@ impl Record {
         let past = past.with_newest_attempt(write.request, &self.siblings);
         let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
 
-        let edit =
-            Edit { mutation, dot, request: write.request, retries: past.attempts(), limits: settings.limits };
+        // A delete may be all that this record has seen of a retry.
+        let attempts = past.attempt_entries().iter().chain(held.deleted().attempt_entries());
+        let attempts: VersionVector = attempts.copied().collect();
+        let retries = attempts.attempts();
+        let edit = Edit { mutation, dot, request: write.request, retries, limits: settings.limits };
         let value = Value::DataType(Arc::new(held.updated(edit).map_err(UpdateError::Mutation)?));
         Ok(Version {
             dot,
@@ -181,7 +184,8 @@ impl Record {
                 && !actor.is_change_lane()
                 && !staying.iter().any(|dot| dot.actor == actor && dot.counter <= counter)
         };
-        versions.iter().filter(move |version| is_stamped || is_spent(version))
+        let may_be_renewed = |version: &Version| version.has_expired() && version.dot.actor.is_change_lane();
+        versions.iter().filter(move |version| (is_stamped && !may_be_renewed(version)) || is_spent(version))
     }
 
     /// Returns whether `write` was forwarded, and a stored version is at least as recent. The client of that
