@@ -4,6 +4,8 @@
 //!
 //! The second half is [`HintDelivery`](crate::replica::HintDelivery).
 
+use alloc::vec::Vec;
+
 use super::Puts;
 use super::running::{NewState, Put};
 use crate::coordinator::quorum::Role;
@@ -11,6 +13,7 @@ use crate::cx::Cx;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
 use crate::internal::Update;
+use crate::membership::MemberStatus;
 use crate::pending_storage::Waiter;
 use crate::ring::PREFERENCE_LIST_MAX;
 
@@ -38,6 +41,20 @@ impl Put {
                 }
                 None => cx.apply(key.clone(), self.local_hint(cx, home), Waiter::PutHint { op, home }),
             }
+        }
+    }
+
+    /// Lets leaving members be fallbacks, if a client still waits and no other fallback is left. They come
+    /// last, because a hint keeps them in the cluster.
+    pub fn add_leaving_fallbacks(&mut self, cx: &Cx) {
+        let is_stuck = self.request.needs.sloppy
+            && !self.callers.is_empty()
+            && !self.slots.has_fallback(|node| cx.env.is_unavailable(node));
+        if is_stuck {
+            let cluster = &cx.env.cluster;
+            let is_leaving = |node: &NodeId| cluster.status(*node) == Some(MemberStatus::Leaving);
+            let leaving: Vec<NodeId> = cluster.active().filter(is_leaving).collect();
+            self.slots.add_fallbacks(cx.me(), &leaving);
         }
     }
 

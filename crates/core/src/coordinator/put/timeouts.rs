@@ -13,7 +13,6 @@ use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
 use crate::internal::Event;
-use crate::membership::MemberStatus;
 use crate::replica::transfer_time;
 use crate::storage::Ticket;
 use crate::time::Instant;
@@ -70,6 +69,7 @@ impl Puts {
             return Vec::new();
         }
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
+        put.add_leaving_fallbacks(cx);
         let sent_at = put.sent_at;
         for node in put.slots.pending_nodes(cx.me()) {
             if put.is_only_slow(cx, node) {
@@ -129,9 +129,6 @@ impl Put {
         if self.request.needs.sloppy {
             let list = cx.placement(&self.request.key, self.request.needs.n).list;
             self.slots.add_fallbacks(cx.me(), list.fallbacks());
-            // A leaving member comes last, because a hint keeps it in the cluster.
-            let leaves = |node: &NodeId| cx.env.cluster.status(*node) == Some(MemberStatus::Leaving);
-            self.slots.add_fallbacks(cx.me(), &cx.env.cluster.active().filter(leaves).collect::<Vec<_>>());
         }
         if !self.slots.has_replaced_home() || !(self.is_urgent(cx) || cx.try_spend_retry_budget()) {
             return;
