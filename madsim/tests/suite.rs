@@ -36,7 +36,7 @@ fn found(sabotage: PlantedBug) -> (&'static str, &'static [&'static str]) {
     match sabotage {
         PlantedBug::LoneFrameUnflushed => ("0..3", &["a healthy cluster"]),
         PlantedBug::RefusedPeerForgotten => ("0..6", &["not settled after"]),
-        PlantedBug::CallsRenumbered => ("60..80", &["was asked for, and"]),
+        PlantedBug::CallsRenumbered => ("0..20", &["was asked for, and"]),
         PlantedBug::HintScanSkipped => ("0..20", &["on its disk have hints for others"]),
     }
 }
