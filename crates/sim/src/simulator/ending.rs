@@ -71,6 +71,10 @@ impl RestPhase {
 impl Simulator<'_> {
     /// Checks for convergence, and takes the next step towards ending the run.
     pub fn check_convergence(&mut self) {
+        self.operate(|operator, console| {
+            operator.repeat_lost_removals(console);
+            None
+        });
         let cluster = &self.scenario.cluster;
         let needs_reads = cluster.read_repair && !cluster.anti_entropy;
         let mut interval = CHECK_INTERVAL;

@@ -216,9 +216,9 @@ impl LedgerOracle {
         findings: &mut Findings,
     ) {
         for (key, Account { claims, pending, .. }) in self.0.iter_mut().filter(|(key, _)| is_hit(key)) {
-            let left =
-                entries::of(&merged(snapshot.readable_copies(key).chain(snapshot.copies_in_flight(key))));
-            let merged_entries = entries::of(&merged(snapshot.readable_copies(key)));
+            let stored = merged(snapshot.readable_copies(key));
+            let merged_entries = entries::of(&stored);
+            let left = entries_that_may_remain(&stored, snapshot.copies_in_flight(key));
             // A fault does not excuse an entry that a merge removes.
             let copied =
                 snapshot.readable_copies(key).fold(merged_entries, |all, held| all | entries::of(held));
@@ -327,6 +327,12 @@ impl Account {
     }
 }
 
+/// Returns the entries that the key can end up with, given that each copy `in_flight` may be lost.
+fn entries_that_may_remain<'a>(stored: &Siblings, in_flight: impl Iterator<Item = &'a Siblings>) -> Entries {
+    let with_copy = in_flight.map(|copy| entries::of(&stored.merge(copy, Policy::KeepSiblings)));
+    with_copy.fold(entries::of(stored), |all, entries| all | entries)
+}
+
 fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
     states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings))
 }
@@ -433,6 +439,15 @@ mod tests {
         };
         assert!(!stays_deleted(1));
         assert!(stays_deleted(2));
+    }
+
+    #[test]
+    fn after_a_loss_only_a_stored_tombstone_keeps_an_entry_deleted() {
+        let value = Value::Data(vec![3_u8].into());
+        let old = siblings(&[Version { value, ..version(dot(1, 1), &[], 1) }]);
+        let deleted = siblings(&[Version { value: Value::Tombstone, ..version(dot(1, 2), &[dot(1, 1)], 2) }]);
+        assert_eq!(entries_that_may_remain(&old, [&deleted].into_iter()), entries::entry(3));
+        assert_eq!(entries_that_may_remain(&deleted, [&old].into_iter()), 0);
     }
 
     #[test]

@@ -206,6 +206,25 @@ impl Operator {
         }
     }
 
+    /// Restarts the removals of dead nodes that the cluster has forgotten. A task ends when all serving nodes
+    /// have its change, but those can be few, and lose their disks before they have told the others.
+    pub fn repeat_lost_removals(&mut self, console: &mut Console<'_>) {
+        for index in 0..self.tasks.len() {
+            let task = &mut self.tasks[index];
+            let was_made = task.is_done() && task.counter.is_none();
+            let still_lists_it = |process: &Process| {
+                process.status().is_some_and(|status| {
+                    status.cluster().status(task.node.id()) == Some(MemberStatus::Member)
+                })
+            };
+            let mut remaining = console.nodes.iter().filter(|process| !process.is_gone());
+            if was_made && task.change.is_forced() && remaining.all(still_lists_it) {
+                task.step = Step::Stage;
+                self.schedule_attempt(console.agenda, index, 0);
+            }
+        }
+    }
+
     pub fn on_membership_reply(&mut self, console: &mut Console<'_>, reply: &AdminReply) {
         let Some(index) = self.tasks.iter().position(|task| task.call == Some(reply.call)) else { return };
         let task = &mut self.tasks[index];
