@@ -44,13 +44,9 @@ impl Put {
         }
     }
 
-    /// Lets leaving members be fallbacks, if a client still waits and no other fallback is left. They come
-    /// last, because a hint keeps them in the cluster.
+    /// Lets leaving members be fallbacks. They come last, because a hint keeps them in the cluster.
     pub fn add_leaving_fallbacks(&mut self, cx: &Cx) {
-        let is_stuck = self.request.needs.sloppy
-            && !self.callers.is_empty()
-            && !self.slots.has_fallback(|node| cx.env.is_unavailable(node));
-        if is_stuck {
+        if self.request.needs.sloppy {
             let cluster = &cx.env.cluster;
             let is_leaving = |node: &NodeId| cluster.status(*node) == Some(MemberStatus::Leaving);
             let leaving: Vec<NodeId> = cluster.active().filter(is_leaving).collect();

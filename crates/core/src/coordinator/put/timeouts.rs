@@ -69,7 +69,10 @@ impl Puts {
             return Vec::new();
         }
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
-        put.add_leaving_fallbacks(cx);
+        // A large state is not resent in time, so this is the only chance to ask a leaving member.
+        if put.callers.iter().any(|waiting| waiting.expires_at <= put.resend.due_at) {
+            put.add_leaving_fallbacks(cx);
+        }
         let sent_at = put.sent_at;
         for node in put.slots.pending_nodes(cx.me()) {
             if put.is_only_slow(cx, node) {
@@ -129,6 +132,7 @@ impl Put {
         if self.request.needs.sloppy {
             let list = cx.placement(&self.request.key, self.request.needs.n).list;
             self.slots.add_fallbacks(cx.me(), list.fallbacks());
+            self.add_leaving_fallbacks(cx);
         }
         if !self.slots.has_replaced_home() || !(self.is_urgent(cx) || cx.try_spend_retry_budget()) {
             return;
