@@ -110,6 +110,10 @@ fn assert_recovers(cluster: &Cluster, statuses: [&str; 6]) {
         let response = get(operator.http, &format!("/buckets/b/keys/{key}")).expect("answered");
         assert!(response.values().contains(&noise(key, VALUE_BYTES)), "key {key}: {}", response.status);
     }
+}
+
+fn assert_accepts_writes(cluster: &Cluster) {
+    let operator = &cluster.nodes[0];
     for key in KEYS..KEYS + 10 {
         let path = format!("/buckets/b/keys/{key}?w=all&pw=all");
         wait_until("all homes accept writes", || is_stored(operator, &path, &noise(key, VALUE_BYTES)));
@@ -126,6 +130,15 @@ fn a_leave_that_does_not_fit_is_refused_and_can_be_cancelled_if_it_was_forced() 
 
 #[test]
 #[ignore = "second tier: slow, needs unshare"]
+fn a_cancelled_leave_frees_the_disks_for_writes() {
+    let cluster = stuck_cluster();
+    cluster.nodes[0].cluster_command_output(&["cancel"]);
+    assert_recovers(&cluster, ["member", "member", "member", "member", "member", "joining"]);
+    assert_accepts_writes(&cluster);
+}
+
+#[test]
+#[ignore = "second tier: slow, needs unshare"]
 fn a_leave_that_does_not_fit_ends_when_another_node_joins() {
     let mut cluster = stuck_cluster();
     cluster.nodes[0].cluster_command_output(&["join", "n6"]);
@@ -133,6 +146,7 @@ fn a_leave_that_does_not_fit_ends_when_another_node_joins() {
     assert!(shown.contains("the change in progress restarts"), "{shown}");
     cluster.nodes.swap(3, 5);
     assert_recovers(&cluster, ["member", "member", "member", "member", "left", "left"]);
+    assert_accepts_writes(&cluster);
 }
 
 /// Fills a disk by calling `write` with successive numbers, then frees it. `write` returns the key's path on
