@@ -31,7 +31,7 @@ pub use cluster::{Cluster, ClusterDigest};
 pub(crate) use failure_detector::FailureDetector;
 pub use feature::Feature;
 pub use generation::{Callee, base_name, member_name, next_name};
-pub(crate) use gossip::{Gossip, WorkInProgress, admin_reply};
+pub(crate) use gossip::{Gossip, WorkInProgress, admin_reply, send_state};
 pub(crate) use liveness::{Liveness, on_probe_timer};
 pub use member::{Contact, LastBoot, Member, MemberStatus, Progress, Share};
 pub use members::Members;

@@ -35,6 +35,7 @@ use crate::id::{NodeId, OpId};
 use crate::internal::{Event, Message};
 use crate::invariants::{Inspection, ends};
 use crate::key::Key;
+use crate::membership::send_state;
 use crate::message::{ForwardMessage, LivenessMessage, ReplicaMessage};
 use crate::peer_requests::Requester;
 use crate::time::Instant;
@@ -53,6 +54,11 @@ struct ForwardedPut {
     candidates: Vec<NodeId>,
     /// The nodes that have not answered their offers, most recent offer last.
     undecided: Vec<NodeId>,
+    /// The nodes that have declined, perhaps because they had not heard of their own join or of a higher N.
+    /// Each is asked once more, after all others.
+    lagging: Vec<NodeId>,
+    /// How many of the `lagging` nodes have been sent the cluster state.
+    informed: usize,
     /// The only node that may apply the put.
     coordinator: Option<Coordinator>,
     started_at: Instant,
@@ -137,6 +143,8 @@ impl ForwardedPuts {
             put,
             candidates,
             undecided: Vec::new(),
+            lagging: Vec::new(),
+            informed: 0,
             coordinator: None,
             started_at: cx.time(),
             sent_at: cx.time(),
@@ -195,8 +203,15 @@ impl ForwardedPuts {
         let index = forward.undecided.iter().position(|node| *node == from)?;
         forward.undecided.remove(index);
         let was_asked_last = index == forward.undecided.len();
+        let may_lag = error == ClientError::NotAMember;
+        if may_lag && !forward.lagging.contains(&from) {
+            forward.lagging.push(from);
+            forward.candidates.insert(0, from);
+        }
         if !is_about_node(&error) || (forward.candidates.is_empty() && forward.undecided.is_empty()) {
-            self.fail(cx, op, error);
+            // The client would take `NotAMember` to mean this node. Candidates run out only if this node is
+            // not among them, because its disk has failed.
+            self.fail(cx, op, if may_lag { ClientError::StorageFailed } else { error });
             return None;
         }
         if was_asked_last { self.try_next(cx, op) } else { None }
@@ -222,6 +237,8 @@ impl ForwardedPuts {
             Err(error) if is_coordinator => {
                 forward.coordinator = None;
                 forward.undecided.push(from);
+                // A node may proceed only once, so it gets no second offer.
+                forward.lagging.push(from);
                 self.on_declined(cx, from, op, error)
             }
             // A node on an earlier release declines with an ordinary reply.
@@ -296,6 +313,12 @@ impl ForwardedPuts {
                 }
                 return Some((caller, put));
             }
+            Some(next) if forward.lagging[forward.informed..].contains(&next) => {
+                // The offer waits for the timer, because it could overtake the state.
+                forward.lagging[forward.informed..].iter().for_each(|node| send_state(cx, *node));
+                forward.informed = forward.lagging.len();
+                forward.candidates.push(next);
+            }
             Some(next) => forward.offer(cx, op, next),
             None => {}
         }
@@ -333,8 +356,8 @@ impl ForwardedPuts {
                 assert!(!forward.candidates.contains(&chosen.node), "a coordinator is still a candidate");
             } else {
                 assert!(
-                    !forward.undecided.is_empty(),
-                    "a forward has neither a coordinator nor an open offer"
+                    !forward.undecided.is_empty() || !forward.candidates.is_empty(),
+                    "a forward has no coordinator, open offer or candidate"
                 );
             }
         }

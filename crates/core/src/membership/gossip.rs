@@ -43,6 +43,11 @@ pub(crate) fn admin_reply(cx: &mut Cx, call: CallId, result: Result<Option<Plan>
     cx.out.push(Output::AdminReply(AdminReply { call, result }));
 }
 
+pub(crate) fn send_state(cx: &mut Cx, node: NodeId) {
+    let cluster = Arc::clone(&cx.env.cluster);
+    cx.send(node, Message::Membership(MembershipMessage::State { cluster, ready: cx.startup.is_serving() }));
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
     peers: Peers,
@@ -239,7 +244,7 @@ impl Gossip {
         if fence > cx.env.cluster.reaping_fence() {
             self.change(cx, |cluster| cluster.record_reaping(fence));
             let me = cx.me();
-            homes.into_iter().filter(|home| *home != me).for_each(|home| self.send_state(cx, home));
+            homes.into_iter().filter(|home| *home != me).for_each(|home| send_state(cx, home));
         }
     }
 
@@ -290,7 +295,7 @@ impl Gossip {
             | MembershipMessage::Greeting { digest, ready, .. } = message
                 && (digest != cx.env.cluster_digest || !ready)
             {
-                self.send_state(cx, from);
+                send_state(cx, from);
             }
             return;
         }
@@ -337,7 +342,7 @@ impl Gossip {
             // knows better, and sends its state as soon as it hears from this node.
             let is_assumed = cx.startup.is_checking_new_disk(cx.env);
             if !(is_assumed && ready) {
-                self.send_state(cx, from);
+                send_state(cx, from);
             } else if !self.all_peers(cx).contains(&from) {
                 // The peer joined after the bootstrap, so this node does not know it, and has sent it
                 // nothing. All peers that this node knows may have left.
@@ -397,7 +402,7 @@ impl Gossip {
         // because they would never stop.
         let is_news = (differs || is_lost) && *cx.env.cluster != *theirs && !keeps_own_on_tie;
         if (is_news && (is_lost || self.may_answer_state(cx, from))) || (!ready && cx.startup.is_serving()) {
-            self.send_state(cx, from);
+            send_state(cx, from);
         }
         self.serve_if_cleared(cx, Some(data));
     }
@@ -427,7 +432,7 @@ impl Gossip {
             self.send_digest_to_many(cx);
         } else if core::mem::take(&mut self.has_news) {
             for node in self.random_peers(cx, FAN_OUT) {
-                self.send_state(cx, node);
+                send_state(cx, node);
             }
         } else if let Some(node) = self.random_peers(cx, 1).pop() {
             self.send_digest(cx, node);
@@ -552,14 +557,6 @@ impl Gossip {
             None => MembershipMessage::Digest { digest, ready },
         };
         cx.send(node, Message::Membership(message));
-    }
-
-    fn send_state(&self, cx: &mut Cx, node: NodeId) {
-        let cluster = Arc::clone(&cx.env.cluster);
-        cx.send(
-            node,
-            Message::Membership(MembershipMessage::State { cluster, ready: cx.startup.is_serving() }),
-        );
     }
 
     fn gossip_soon(&mut self, cx: &mut Cx) {

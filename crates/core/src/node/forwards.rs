@@ -87,7 +87,7 @@ impl Machines {
         if !self.may_coordinate(cx, put) || !self.offers.has_room() {
             return Err(cx.overloaded_error());
         }
-        // The sender may know of a higher N, and can then try a node that knows of it too.
+        // The sender may know of a higher N, and then tries another node or sends its cluster state.
         if put.needs.n > cx.n() {
             return Err(ClientError::NotAMember);
         }

@@ -4,7 +4,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::{Context, Expiry};
-use cartwheel_core::{ClientError, Quorum};
+use cartwheel_core::{AdminOp, ClientError, Quorum};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
@@ -134,4 +134,22 @@ fn a_coordinator_of_an_earlier_release_executes_the_offer_and_is_believed() {
     assert_eq!((cluster.reply(put), &cluster.delayed), (None, &Vec::new()), "no other node gets an offer");
     (1..=5).for_each(|node| cluster.sync(node));
     assert_eq!(cluster.values(put), ["milk"]);
+}
+
+/// Returns two nodes, of which only n1 knows that N is being raised to 2. Its disk has failed since.
+fn cluster_with_unannounced_raise() -> TestCluster {
+    let mut cluster = TestCluster::with_n(2, 1);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Membership(_));
+    cluster.administer(1, AdminOp::StageN { n: 2 });
+    cluster.administer(1, AdminOp::Commit { shown: None });
+    cluster.broken.insert(1);
+    cluster
+}
+
+#[test]
+fn a_client_is_not_told_that_its_node_is_no_member_because_a_peer_lags() {
+    let mut cluster = cluster_with_unannounced_raise();
+    let put = cluster.put(1, "milk", Context::EMPTY);
+    cluster.advance(LONG);
+    assert_eq!(cluster.reply(put), Some(&Err(ClientError::StorageFailed)));
 }
