@@ -46,6 +46,36 @@ fn the_loss_of_all_copies_is_found_in_every_workload() {
     }
 }
 
+fn has_violation(report: &Report, check: &str) -> bool {
+    report.judgement.violations.iter().any(|violation| violation.check == check)
+}
+
+#[test]
+fn what_only_a_destroyed_write_had_replaced_may_return() {
+    let report = load("regressions/damaged-disk-passes-on-its-writes.toml").run(1);
+    assert!(has_violation(&report, "NoLostAck") && !has_violation(&report, "NoResurrect"), "{report}");
+}
+
+#[test]
+fn a_destroyed_write_does_not_excuse_the_return_of_other_versions() {
+    let tables = format!(
+        "hints = false
+        reap_after = \"300ms\"
+        [workload.cart]\nclients = 1\ncarts = 2\nrate = 1
+        [[visit]]\nat = \"1s\"\nclient = 1\ncart = 0\ndoes = \"add_blindly\"\nwrite = {{ node = 1 }}
+        [[visit]]\nat = \"2s\"\nclient = 1\ncart = 1\ndoes = \"add_blindly\"\nwrite = {{ node = 1 }}
+        [[visit]]\nat = \"6s\"\nclient = 1\ncart = 1\ndoes = \"delete\"
+        read = {{ node = 1 }}\nwrite = {{ node = 1 }}
+        [[fault]]\ncrash = {{ at = \"5s\", lasts = \"15s\", node = 3 }}
+        {WIPES}"
+    );
+    let scenario = scenario("duration = \"21s\"\nsettle = \"60s\"", &tables);
+    let report = scenario.with_flaw(Some(Flaw::ReapOnQuorum)).run(1);
+    assert!(report.judgement.exemptions.contains_key(&Exemption::LastCopyDestroyed), "{report}");
+    let mut found = report.judgement.violations.iter().filter(|violation| violation.check == "NoResurrect");
+    assert!(found.any(|violation| violation.sentence.contains("is shown again")), "{report}");
+}
+
 /// The node that coordinates the delete crashes before it has written anything.
 #[test]
 fn a_delete_that_was_never_executed_does_not_explain_a_loss() {

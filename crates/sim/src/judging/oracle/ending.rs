@@ -170,11 +170,19 @@ impl Oracle {
             }
             all
         });
-        check_history(
-            with_expired.as_ref().unwrap_or(history),
-            copies,
-            &Explanations { cause: &cause, may_return: &may_return },
-        )
+        let history = with_expired.as_ref().unwrap_or(history);
+        let explanations = Explanations { cause: &cause, may_return: &may_return };
+        let mut verdict = check_history(history, copies, &explanations);
+        if !verdict.resurrected.is_empty() {
+            verdict.resurrected = check_history(&self.lasting(history), copies, &explanations).resurrected;
+        }
+        verdict
+    }
+
+    /// Returns `history` without the acknowledgements of destroyed writes. Such a write is reported as lost,
+    /// and no node can know what it had replaced.
+    fn lasting(&self, history: &History) -> History {
+        self.with_known_outcomes(history, &self.destroyed)
     }
 
     /// Checks the final state of the run, and adds the violations in `verdict` to the findings.
@@ -209,12 +217,12 @@ impl Oracle {
             facts
         };
         let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
-        let superseded: [(_, _, fn(_, _) -> _, _); 2] = [
+        let superseded: [(_, _, fn(&_, &_) -> _, _); 2] = [
             (Promise::NoResurrect, ViolationKind::Returned, resurrected, &verdict.resurrected),
             (Promise::SiblingBound, ViolationKind::KeptBeside, false_siblings, &verdict.false_siblings),
         ];
         for (promise, kind, find, sentences) in superseded.into_iter().filter(|check| !check.3.is_empty()) {
-            let cases = find(history, copies).into_iter().filter(|case| !may_return(case.old));
+            let cases = find(&self.lasting(history), copies).into_iter().filter(|case| !may_return(case.old));
             for (SupersededVersion { old, successor }, sentence) in cases.zip(sentences) {
                 self.findings.add(promise, of_write(kind, old).successor(successor), || sentence.clone());
             }
