@@ -119,6 +119,7 @@ ci-full $CARGO_INCREMENTAL="0":
     TEST_TIME_LIMIT=1h CARTWHEEL_DAMAGE_TRIALS=0..100 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored damage_trials
     TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 {{optimized}} --test store -- --include-ignored crash_images a_flipped_bit
     CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --ignored full_disks
+    CARTWHEEL_DISK_TRIALS=0..9 ci/test.sh --lib -- --ignored a_full_disk_regains
     ci/one-fault.sh
     ci/slow_links.py target/release/cartwheel
     TEST_TIME_LIMIT=1h CARTWHEEL_DEVIATIONS=3 {{optimized}} --test stories -- --include-ignored schedules::

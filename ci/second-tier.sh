@@ -26,8 +26,7 @@ fi
 if [ "$part" != libraries ]; then
   # The CLI tests only launch that binary, so they need no optimization. `just ci-full` runs the skipped ones.
   ci/test.sh --lib --bins --test commands --test real -- --ignored --skip one_fault_trial \
-    --skip full_disks::keys_near --skip full_disks::index_entries --skip full_disks::a_leave_that_does_not_fit_ends \
-    --skip full_disks::a_cancelled_leave
+    --skip full_disks::keys_near --skip full_disks::index_entries --skip full_disks::a_leave_that_does_not_fit_ends
 fi
 
 [ "$part" != processes ] || exit 0

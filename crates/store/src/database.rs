@@ -23,7 +23,6 @@ mod lsm;
 mod memory;
 mod opening;
 mod reading;
-mod reclaim;
 mod removals;
 mod snapshot;
 mod sweep;
@@ -36,14 +35,14 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 
 use cartwheel_journal::Journal;
 
-use self::background::{BackgroundThreads, Tasks};
+use self::background::{BackgroundThreads, Limits, Tasks};
 pub use self::batch::{Batch, BatchWriter, Change};
 pub use self::chain::StoredValue;
 pub use self::error::EngineError;
 use self::files::Directory;
 pub use self::gaps::{ALL_TOKENS, Gaps, Tokens, contains, token_of};
 pub use self::inspection::DiskUsage;
-use self::lsm::{Caches, Entry, Slack, TableSpan, Tree};
+use self::lsm::{Caches, Entry, Slack, Tree};
 pub use self::lsm::{KeyRange, LOG_FILTER, Slice};
 use self::memory::{ActiveSnapshots, Garbage, Generation};
 pub use self::reading::Remains;
@@ -141,7 +140,8 @@ impl Builder {
         entries: impl Iterator<Item = Result<Entry<Slice>, EngineError>>,
     ) -> Result<(), EngineError> {
         let entries = entries.map(|entry| entry.map(|(key, sequence, value)| (key, sequence, Some(value))));
-        self.trees[keyspace as usize].add(TableSpan::Any, entries)
+        let limits = Limits::of_disk(DiskSpace::new(self.path.clone()).disk_bytes());
+        self.trees[keyspace as usize].load(limits.table_bytes, entries)
     }
 
     /// Copies the removal log of the database at `from`, whose sequence numbers must have been preserved.
@@ -223,7 +223,7 @@ impl Database {
     }
 
     /// Returns which updates the free space allows, after subtracting the reserve and what the tables will
-    /// need. If space is short, starts reclaiming it from old values. The last batch must have been synced.
+    /// need. If space is short, starts reclaiming it from old values.
     pub fn allowed_updates(&self) -> AllowedUpdates {
         let allowed = self.shared.disk_space.allowed_updates(self.shared.pending_bytes());
         if allowed < AllowedUpdates::Everything {
@@ -248,7 +248,6 @@ impl Database {
         let active = self.shared.active();
         let last_links = batch.link(|key, delta| active.read().links_for(key, delta))?;
         if !self.has_room_for(&batch) {
-            drop(journal);
             self.shared.reclaim_space();
             return Err(EngineError::NoRoom);
         }

@@ -62,6 +62,11 @@ impl DiskSpace {
         !has_less_than((self.reserve() / 2).saturating_add(bytes), &self.dir)
     }
 
+    /// Returns the most bytes for which [`has_free`](Self::has_free) is true.
+    pub fn usable_bytes(&self) -> u64 {
+        measure(&self.dir).map_or(u64::MAX, |disk| disk.free.saturating_sub(self.reserve() / 2))
+    }
+
     /// Returns whether a running flush or merge must stop. It started with enough space, but another program
     /// may have used that up since.
     pub fn is_exhausted(&self) -> bool {

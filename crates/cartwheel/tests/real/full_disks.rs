@@ -16,7 +16,7 @@ const MIB: u64 = 1 << 20;
 const VALUE_BYTES: usize = 64 << 10;
 /// These values fit on four disks of [`DISK_BYTES`], but not on three.
 const KEYS: usize = 1_000;
-const DISK_BYTES: u64 = 96 * MIB;
+const DISK_BYTES: u64 = 78 * MIB;
 
 fn start_on_small_disk(node: &mut Node, disk_bytes: u64, reserve_bytes: u64) {
     node.configure_also(&format!("disk_reserve_bytes = {reserve_bytes}\nflight_bytes_max = 0"), "");
@@ -84,14 +84,10 @@ fn stuck_cluster() -> Cluster {
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
     assert!(String::from_utf8_lossy(&refused.stderr).contains("will not fit on the disks of n1, n2, n3"));
     operator.cluster_command_output(&["commit", "--force"]);
-    // How much a disk holds depends on the order of its merges, so one of them may take all the data.
-    wait_until_ok("`transfers` names the full disk of each node that is still fetching", || {
+    wait_until_ok("`transfers` names the full disks", || {
         let shown = operator.cluster_command_output(&["transfers"]);
         let is_full = |node: &Node| shown.contains(&format!("the disk of {} is full", node.name));
-        let is_fetching = |node: &Node| shown.contains(&format!("waiting: {} has fetched", node.name));
-        let is_stuck = nodes[..3].iter().any(|node| is_fetching(node) && is_full(node));
-        let is_moving = nodes[..3].iter().any(|node| is_fetching(node) && !is_full(node));
-        if is_stuck && !is_moving { Ok(()) } else { Err(shown) }
+        if nodes[..3].iter().all(is_full) { Ok(()) } else { Err(shown) }
     });
     Cluster { nodes, dir }
 }
@@ -123,14 +119,6 @@ fn assert_accepts_writes(cluster: &Cluster) {
 #[test]
 #[ignore = "second tier: slow, needs unshare"]
 fn a_leave_that_does_not_fit_is_refused_and_can_be_cancelled_if_it_was_forced() {
-    let cluster = stuck_cluster();
-    cluster.nodes[0].cluster_command_output(&["cancel"]);
-    assert_recovers(&cluster, ["member", "member", "member", "member", "member", "joining"]);
-}
-
-#[test]
-#[ignore = "second tier: slow, needs unshare"]
-fn a_cancelled_leave_frees_the_disks_for_writes() {
     let cluster = stuck_cluster();
     cluster.nodes[0].cluster_command_output(&["cancel"]);
     assert_recovers(&cluster, ["member", "member", "member", "member", "member", "joining"]);

@@ -6,7 +6,7 @@
 //! ([`Database::allowed_updates`](super::Database::allowed_updates)).
 //!
 //! A deleted or overwritten value stays on disk until its table is merged, which may never happen. When space
-//! runs low, everything is therefore merged into the last level ([`super::reclaim`]).
+//! runs low, the store is therefore [compacted](super::compaction).
 
 mod merges;
 
@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use cartwheel_journal::Journal;
 
 use super::files::Directory;
-use super::lsm::{MERGED_TABLES_MAX, TableSpan};
+use super::lsm::STEP_TABLES_MAX;
 use super::memory::{Garbage, Generation};
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
@@ -30,13 +30,9 @@ const FROZEN_MAX: usize = 2;
 const RUNS_WITHOUT_PAUSE: usize = 10;
 /// The writer stalls while there are this many unmerged flushes. Every read has to check all of them.
 const RUNS_MAX: usize = 64;
-/// Replaces [`RUNS_MAX`] while disk space is low, because merging more tables needs more space.
-const RUNS_MAX_WITHOUT_ROOM: usize = 20;
 /// The most memory, in bytes, that a generation may use while it cannot be frozen for lack of disk space.
 const MEMORY_MAX: u64 = 128 << 20;
 const SMALL_DISK_BYTES: u64 = 16 << 30;
-/// The minimum time between two attempts to free space by merging everything.
-const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before a failed flush or merge is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The pause between two rounds of the survey.
@@ -46,7 +42,7 @@ const SURVEY_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// The memory usage at which a generation is frozen.
-    memory_bytes: u64,
+    pub memory_bytes: u64,
     /// The size of the journal at which a generation is frozen. Small batches take more space there than in
     /// memory.
     journal_bytes: u64,
@@ -56,15 +52,20 @@ pub struct Limits {
 }
 
 impl Limits {
-    fn of_disk(disk_bytes: u64) -> Self {
+    pub fn of_disk(disk_bytes: u64) -> Self {
         Self {
             memory_bytes: (disk_bytes / 64).clamp(4 << 20, 48 << 20),
             journal_bytes: (disk_bytes / 16).clamp(16 << 20, 128 << 20),
             table_bytes: (disk_bytes / 1024).clamp(256 << 10, 64 << 20),
-            // Every merge also rewrites older tables, so fewer merges write less in total, but need more free
-            // space.
+            // Every merge also rewrites older tables, so fewer merges write less in total, but keep old
+            // values for longer.
             merged_flushes: if disk_bytes < SMALL_DISK_BYTES { 4 } else { 8 },
         }
+    }
+
+    /// Returns the size limit of the top level, which is about what one merge of flushes adds to it.
+    pub fn top_level_bytes(&self) -> u64 {
+        u64::from(self.merged_flushes) * self.memory_bytes.max(self.table_bytes)
     }
 
     /// Returns whether the writer has filled a quarter of the next generation during a flush, or all of it
@@ -79,10 +80,8 @@ impl Limits {
 pub struct Tasks {
     state: Mutex<State>,
     changed: Condvar,
-    /// The most bytes that any of the upcoming merges may write.
+    /// The most bytes that one step of a merge writes.
     merge_bytes: AtomicU64,
-    /// Like `merge_bytes`, but excluding merges of newly flushed tables, whose size depends on the load.
-    level_merge_bytes: AtomicU64,
     /// Held while new tables are published to the view.
     publishing: Mutex<()>,
     /// The number of merges since the database was opened.
@@ -96,7 +95,8 @@ struct State {
     merges_are_due: bool,
     is_merging: bool,
     compactions: Compactions,
-    last_reclaim: Option<Instant>,
+    /// Whether an update was rejected for lack of space since the merge thread last looked.
+    has_rejected: bool,
     /// The earliest time at which the writer may start the next batch, unless the merges finish sooner.
     next_batch_at: Option<Instant>,
     /// Whether the next flush (or, below, the next merge) is waiting for disk space. Until it is retried, the
@@ -117,11 +117,6 @@ struct Compactions {
 }
 
 impl State {
-    /// Returns whether earlier generations still have to be flushed or merged.
-    fn is_busy(&self) -> bool {
-        !self.frozen.is_empty() || self.will_merge()
-    }
-
     /// Returns whether a merge is due or running. If not, the number of runs will not go down.
     fn will_merge(&self) -> bool {
         self.merges_are_due || self.is_merging
@@ -210,16 +205,14 @@ impl DatabaseState {
     pub fn capacity_bytes(&self, bytes: u64) -> u64 {
         let Limits { memory_bytes, table_bytes, .. } = self.limits();
         let bytes = bytes.saturating_sub(self.disk_space.reserve());
-        let merge_bytes =
-            self.tasks.level_merge_bytes.load(Ordering::Relaxed).max(MERGED_TABLES_MAX * table_bytes);
-        // Recent writes take up two journal files, and count twice as pending. In a small store, none of
-        // these parts is larger than the data.
-        bytes.saturating_sub(4 * memory_bytes + merge_bytes).max(bytes / 5)
+        let merge_bytes = self.tasks.merge_bytes.load(Ordering::Relaxed).max(STEP_TABLES_MAX * table_bytes);
+        // Recent writes need space in the journal. In a small store, no such part is larger than the data.
+        bytes.saturating_sub(memory_bytes + merge_bytes).max(bytes / 5)
     }
 
     /// Returns whether the store is rejecting updates for lack of space, or soon will. This triggers early on
-    /// a small disk, because new tables that span all keys could not be merged once the disk is full.
-    fn is_room_scarce(&self) -> bool {
+    /// a small disk, which writes can fill before a compaction has ended.
+    pub fn is_room_scarce(&self) -> bool {
         let disk_bytes = self.disk_space.disk_bytes();
         let quarter = if disk_bytes < SMALL_DISK_BYTES { disk_bytes / 4 } else { 0 };
         let needed = self.disk_space.reserve().saturating_add(2 * self.pending_bytes());
@@ -251,19 +244,11 @@ impl DatabaseState {
         let limits = self.limits();
         let in_memory = self.active().read().bytes as u64;
         let in_journal = lock(&self.journal).bytes();
-        let has_grown = |times: u64| {
-            in_memory >= times * limits.memory_bytes || in_journal >= times * limits.journal_bytes
-        };
-        if !has_grown(1) {
+        if in_memory < limits.memory_bytes && in_journal < limits.journal_bytes {
             return Ok(());
         }
-        // `reclaim_space` explains why the store waits for the merges.
-        if !has_grown(2) && self.is_room_scarce() && lock(&self.tasks.state).is_busy() {
-            return Ok(());
-        }
-        let runs_max = if self.is_room_scarce() { RUNS_MAX_WITHOUT_ROOM } else { RUNS_MAX };
         let has_room = |state: &State| {
-            state.frozen.len() < FROZEN_MAX && (self.runs() < runs_max || !state.will_merge())
+            state.frozen.len() < FROZEN_MAX && (self.runs() < RUNS_MAX || !state.will_merge())
         };
         let is_stuck = |state: &State| state.flush_lacks_room || state.merge_lacks_room || state.has_failed;
         let state = self.tasks.wait(|state| has_room(state) || is_stuck(state));
@@ -314,6 +299,11 @@ impl DatabaseState {
     pub fn empty_journal(&self) -> Result<(), EngineError> {
         let is_stuck = |state: &State| state.flush_lacks_room || state.has_failed || state.is_closing;
         let failed = || EngineError::Journal("cannot flush recent writes to tables".into());
+        // Otherwise each attempt would add a frozen generation.
+        if lock(&self.tasks.state).flush_lacks_room {
+            lock(&self.journal).remove_spare()?;
+            return Err(EngineError::NoRoom);
+        }
         let mut journal = lock(&self.journal);
         // A batch is synced within milliseconds, unless the disk has failed.
         for _ in 0..1_000 {
@@ -359,40 +349,19 @@ impl DatabaseState {
         (begun, ended)
     }
 
-    /// Starts reclaiming space from old values, without waiting for the result. Rate-limited. The last batch
-    /// must have been synced.
-    ///
-    /// New deletes start out in memory, and are flushed only after the earlier ones have been merged.
-    /// Otherwise `lsm-tree` would first merge the overlapping new tables with each other, producing a few
-    /// tables that span all keys.
+    /// Makes the merge thread compact the store soon, if that can free space.
     pub fn reclaim_space(&self) {
-        let mut state = lock(&self.tasks.state);
-        let is_early = state.last_reclaim.is_some_and(|last| last.elapsed() < RECLAIM_INTERVAL);
-        if is_early || state.is_busy() || state.has_failed {
-            return;
-        }
-        state.last_reclaim = Some(Instant::now());
-        drop(state);
-        // If there is too little free space for a new segment, the journal continues in the old one.
-        let is_frozen = self.active().read().bytes > 0
-            && self
-                .freeze()
-                .inspect_err(|error| tracing::debug!(%error, "cannot freeze the active generation"))
-                .is_ok();
-        if !is_frozen {
-            self.tasks.change(|state| state.merges_are_due = true);
-        }
+        lock(&self.tasks.state).has_rejected = true;
     }
 
     #[cfg(test)]
     pub fn wait_for_flush(&self) {
-        drop(self.tasks.wait(|state| state.frozen.is_empty() && !state.merges_are_due));
+        drop(self.tasks.wait(|state| state.frozen.is_empty() && !state.will_merge()));
     }
 
-    /// Returns the number of unmerged flushes. This reads the view because the writer must not block on the
-    /// trees: a merge locks its tree while it finishes and syncs its last table.
+    /// Returns the number of unmerged flushes.
     pub fn runs(&self) -> usize {
-        self.view().tables.iter().map(|tables| tables.runs).max().unwrap_or(0)
+        self.view().tables.iter().map(|tables| tables.flushes()).max().unwrap_or(0)
     }
 
     fn survey_all(&self) {
@@ -417,7 +386,6 @@ impl DatabaseState {
                 if flushed.is_ok() {
                     state.frozen.pop_front();
                 }
-                // Also needed after a failure: the merge thread deletes the files that the flush left behind.
                 state.merges_are_due = true;
                 let what = "cannot flush recent writes to tables";
                 state.has_failed |= self.is_permanent(&flushed, &mut state.flush_lacks_room, what);
@@ -442,8 +410,6 @@ impl DatabaseState {
                 self.flush_keyspace(&oldest, keyspace)?;
             }
             self.publish_tables(|view| drop(view.generations.pop()));
-            // While a long merge is running, many flushes can add tables. The next merge needs space for all
-            // of them.
             self.update_merge_bytes();
             // If a reader still holds the generation, that reader frees it.
             let garbage = Arc::into_inner(oldest).map(Generation::into_garbage);
@@ -465,8 +431,7 @@ impl DatabaseState {
             // failed.
             return Ok(());
         }
-        let span = if self.is_room_scarce() { TableSpan::Narrow } else { TableSpan::Any };
-        tree.add(span, maps.entries(keyspace).map(Ok))
+        tree.add(self.limits().table_bytes, maps.entries(keyspace).map(Ok))
     }
 
     /// Replaces the view's tables with the current ones, and applies `change` to the view in the same step.
@@ -483,7 +448,7 @@ impl DatabaseState {
 
     /// Returns whether `done` is a permanent failure. Logs every error, but an ongoing lack of space only
     /// once.
-    fn is_permanent(&self, done: &Result<(), EngineError>, lacks_room: &mut bool, what: &str) -> bool {
+    fn is_permanent<T>(&self, done: &Result<T, EngineError>, lacks_room: &mut bool, what: &str) -> bool {
         let did_lack_room = std::mem::replace(lacks_room, matches!(done, Err(EngineError::NoRoom)));
         let Err(error) = done else { return false };
         if !*lacks_room {

@@ -1,13 +1,17 @@
-//! Compaction, which reclaims the space of deleted values. Regular merges are driven by new writes, so they
-//! may never reach those values.
+//! Compaction, which reclaims the space of deleted and replaced values. Regular merges are driven by new
+//! writes, so they may never reach those values.
+
+#[cfg(test)]
+mod trials;
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::lsm::Merge;
+use super::inspection::size_of_files;
+use super::lsm::{Merge, Tree};
 use super::opening::removals_in_tables;
 use super::removals::Removal;
-use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
+use super::{DatabaseState, EngineError, Keyspace};
 use crate::sync::lock;
 
 /// The fewest deleted bytes that are worth a compaction.
@@ -16,15 +20,11 @@ const FREED_BYTES_MIN: u64 = 4 << 20;
 const QUIET: Duration = Duration::from_secs(10);
 /// Pairs of `n` and the longest delay before compaction once `1/n` of the store has been deleted.
 const DELAYS: [(u64, Duration); 2] = [(4, Duration::from_mins(1)), (50, Duration::from_hours(24))];
-/// Larger keyspaces are merged piecewise, because new tables cannot be merged while a merge runs.
-const FULL_MERGE_BYTES_MAX: u64 = 3 << 30;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Room {
-    Enough,
-    /// The store has recently rejected updates.
-    Lacking,
-}
+/// While space is scarce, compaction starts once it may free `1/n` of the store. It then writes at most `n`
+/// times as much as clients do.
+const SCARCE_SHARE: u64 = 8;
+/// The shortest time between the starts of two compactions that nobody has asked for.
+const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// Decides when a compaction is due.
 #[derive(Default)]
@@ -33,10 +33,19 @@ pub struct Schedule {
     last_change: Option<(u64, Instant)>,
     /// When each fraction in [`DELAYS`] was reached.
     reached: [Option<Instant>; DELAYS.len()],
+    last_start: Option<Instant>,
 }
 
 impl Schedule {
-    pub fn is_due(&mut self, now: Instant, freed_bytes: u64, store_bytes: u64, room: Room) -> bool {
+    pub fn after_compaction(started: Instant) -> Self {
+        Self { last_start: Some(started), ..Self::default() }
+    }
+
+    pub fn may_check(&self, now: Instant) -> bool {
+        self.last_start.is_none_or(|started| now - started >= INTERVAL_MIN)
+    }
+
+    pub fn is_due(&mut self, now: Instant, freed_bytes: u64, store_bytes: u64) -> bool {
         let unchanged = self.last_change.filter(|(bytes, _)| *bytes == freed_bytes);
         let (_, changed_at) = *self.last_change.insert(unchanged.unwrap_or((freed_bytes, now)));
         let mut is_due = false;
@@ -45,10 +54,8 @@ impl Schedule {
                 (freed_bytes >= FREED_BYTES_MIN.max(store_bytes / share)).then(|| reached.unwrap_or(now));
             is_due |= reached.is_some_and(|since| now - since >= delay);
         }
-        let [large_share, small_share] = self.reached;
-        // A full disk cannot wait for a quiet moment or for a larger fraction.
-        let needs_space = room == Room::Lacking && small_share.is_some_and(|since| now - since >= QUIET);
-        is_due || needs_space || (large_share.is_some() && now - changed_at >= QUIET)
+        let [large_share, _] = self.reached;
+        is_due || (large_share.is_some() && now - changed_at >= QUIET)
     }
 }
 
@@ -60,28 +67,76 @@ impl DatabaseState {
         view.tables.iter().map(|tables| tables.bytes).sum::<u64>() + in_memory as u64
     }
 
+    /// Estimates the most that merges could free. Any entry above the bottom level may hide an older one.
+    fn garbage_bytes_max(&self) -> u64 {
+        self.removals.freed_bytes.load(Ordering::Relaxed)
+            + self.trees.iter().map(Tree::upper_bytes).sum::<u64>()
+    }
+
+    /// Returns whether a compaction is worthwhile on a full disk.
+    pub fn may_free_some_space(&self) -> bool {
+        let journal_bytes = size_of_files(&self.path).saturating_sub(self.removals.header().file_bytes);
+        self.garbage_bytes_max() + journal_bytes >= self.limits().table_bytes
+    }
+
+    /// Returns whether a compaction is worthwhile on a disk that will soon be full.
+    pub fn may_free_much_space(&self) -> bool {
+        self.garbage_bytes_max() >= self.limits().memory_bytes.max(self.store_bytes() / SCARCE_SHARE)
+    }
+
     /// Drops all values that were deleted or overwritten before the call. Only the merge thread may call
     /// this.
     pub fn compact(&self) -> Result<(), EngineError> {
         let freed = self.removals.freed_bytes.load(Ordering::Relaxed);
         let before = self.store_bytes();
-        self.empty_journal()?;
-        for (keyspace, tree) in KEYSPACES.into_iter().zip(&self.trees) {
-            let bytes = tree.bytes();
-            if self.is_closing() {
-                return Ok(());
-            } else if bytes > FULL_MERGE_BYTES_MAX || !self.disk_space.has_free(2 * bytes) {
-                self.merge_in_pieces(tree)?;
-                if keyspace == Keyspace::Records {
-                    self.drain_upper_levels(tree)?;
-                }
-            } else if bytes > 0 {
-                self.run_merge(tree, Merge::Full { table_bytes: self.limits().table_bytes })?;
+        // A part that lacks space may find it in the next attempt, if the others go ahead.
+        let mut result = self.empty_journal();
+        for tree in &self.trees {
+            match self.compact_tree(tree) {
+                Err(EngineError::NoRoom) => result = result.and(Err(EngineError::NoRoom)),
+                compacted => compacted?,
             }
         }
+        if self.is_closing() {
+            return Ok(());
+        }
+        result?;
         self.removals.freed_bytes.fetch_sub(freed, Ordering::Relaxed);
         tracing::info!(before, now = self.store_bytes(), "compacted the store");
         self.prune_removals()
+    }
+
+    /// Merges all tables into the bottom level. That can take hours, so regular merges run between the steps.
+    fn compact_tree(&self, tree: &Tree) -> Result<(), EngineError> {
+        let first_new_table = tree.next_table_number();
+        let flushed = tree.last_sequence().unwrap_or(0);
+        while !self.is_closing() {
+            let top_bytes = self.limits().top_level_bytes();
+            let Some(merge) = tree.runs().merge_of_flushes(flushed, top_bytes) else { break };
+            self.merge_step(tree, merge)?;
+        }
+        for merge in Merge::of_all_levels() {
+            self.merge_between_others(tree, merge)?;
+        }
+        // Tables that no merge has written are not compressed, and those of format 1 can hold several versions
+        // of a key. That frees little, so it must not delay the next compaction of a full disk.
+        while !self.is_closing() && !self.is_room_scarce() {
+            let Some(merge) = tree.runs().rewrite_before(first_new_table) else { break };
+            self.merge_between_others(tree, merge)?;
+        }
+        Ok(())
+    }
+
+    fn merge_between_others(&self, tree: &Tree, merge: Merge) -> Result<(), EngineError> {
+        let mut rest = Some(merge);
+        while let Some(merge) = rest {
+            rest = self.merge_step(tree, merge)?;
+            match self.merge_round() {
+                Ok(_) | Err(EngineError::NoRoom) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
     }
 
     /// Drops the removals that no longer shadow an older value. If the log is damaged, its lost entries are
@@ -116,15 +171,10 @@ mod tests {
     /// Returns the second at which a 1 GB store is due for compaction. `freed` gives the total deleted bytes
     /// at each second.
     fn due_at(freed: impl Fn(u64) -> u64) -> Option<u64> {
-        due_if(Room::Enough, freed)
-    }
-
-    fn due_if(room: Room, freed: impl Fn(u64) -> u64) -> Option<u64> {
         let mut schedule = Schedule::default();
         let start = Instant::now();
-        (0..100_000).find(|second| {
-            schedule.is_due(start + Duration::from_secs(*second), freed(*second), 1 << 30, room)
-        })
+        (0..100_000)
+            .find(|second| schedule.is_due(start + Duration::from_secs(*second), freed(*second), 1 << 30))
     }
 
     #[test]
@@ -133,11 +183,5 @@ mod tests {
         assert_eq!(due_at(|second| (1 << 28) + second), Some(60), "deletes continue");
         assert_eq!(due_at(|_| 1 << 25), Some(24 * 3_600));
         assert_eq!(due_at(|_| 1 << 20), None);
-    }
-
-    #[test]
-    fn a_full_disk_is_compacted_for_a_small_share_too() {
-        assert_eq!(due_if(Room::Lacking, |second| (1 << 25) + second), Some(10));
-        assert_eq!(due_if(Room::Lacking, |_| 1 << 20), None);
     }
 }

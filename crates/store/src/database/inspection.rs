@@ -117,7 +117,7 @@ impl Database {
 }
 
 /// Returns the total size of the files in `dir`, excluding subdirectories.
-fn size_of_files(dir: &Path) -> u64 {
+pub fn size_of_files(dir: &Path) -> u64 {
     let files = fs::read_dir(dir).into_iter().flatten().filter_map(|entry| entry.ok()?.metadata().ok());
     files.filter(fs::Metadata::is_file).map(|file| file.len()).sum()
 }

@@ -1,9 +1,8 @@
 //! Scans that skip the entries that earlier scans found to be removed or expired.
 //!
-//! Removed entries stay in memory and in the tables until a merge drops them, which may never happen, and
-//! `lsm-tree` can neither delete nor merge a chosen key range. A *sweep* is therefore a scan that remembers
-//! each long run of ignored entries as a *vacancy*, which later sweeps skip. A write into a vacancy splits it
-//! before the write becomes visible, so no entry is missed.
+//! Removed entries stay in memory and in the tables until a merge drops them, which may never happen. A
+//! *sweep* is therefore a scan that remembers each long run of ignored entries as a *vacancy*, which later
+//! sweeps skip. A write into a vacancy splits it before the write becomes visible, so no entry is missed.
 //!
 //! Sweeps run concurrently and share their vacancies, so a sweep may omit an entry of its snapshot that has
 //! since been removed.

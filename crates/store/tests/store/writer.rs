@@ -168,7 +168,7 @@ fn write(dir: &Path, last: u64) -> ! {
     opened.set_memory_max(MEMORY_MAX);
     let boot = opened.number;
     if boot.is_multiple_of(2) {
-        // There is just enough free space for writes, so the store merges everything into the last level.
+        // There is just enough free space for writes, so the store compacts itself.
         let disk = rustix::fs::statvfs(dir).expect("a disk");
         opened.keep_free(disk.f_bavail * disk.f_frsize / 5 * 4);
     }

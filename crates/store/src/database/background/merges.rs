@@ -4,37 +4,33 @@ use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::{Limits, RETRY_PAUSE, State};
-use crate::database::compaction::{Room, Schedule};
+use super::{RETRY_PAUSE, State};
+use crate::database::compaction::Schedule;
 use crate::database::lsm::{Merge, Tree};
 use crate::database::{DatabaseState, EngineError};
+use crate::disk_space::AllowedUpdates;
 use crate::sync::lock;
 
 /// How often the merge thread checks whether a compaction is due.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
-/// How long the disk is considered full after an update was rejected.
-const REFUSAL_SPAN: Duration = Duration::from_mins(1);
 
 impl DatabaseState {
-    fn room(&self) -> Room {
-        let last_reclaim = lock(&self.tasks.state).last_reclaim;
-        if last_reclaim.is_some_and(|last| last.elapsed() < REFUSAL_SPAN) {
-            Room::Lacking
-        } else {
-            Room::Enough
-        }
+    fn is_compaction_due(&self, schedule: &mut Schedule, now: Instant) -> bool {
+        let has_rejected = std::mem::take(&mut lock(&self.tasks.state).has_rejected);
+        let freed_bytes = self.removals.freed_bytes.load(Ordering::Relaxed);
+        let is_full = has_rejected
+            || self.disk_space.allowed_updates(self.pending_bytes()) < AllowedUpdates::Everything;
+        schedule.is_due(now, freed_bytes, self.store_bytes())
+            || (is_full && self.may_free_some_space())
+            || (self.is_room_scarce() && self.may_free_much_space())
     }
 
     /// Waits for work, and returns whether it includes a compaction, or `None` if the database is closing.
     fn await_merges(&self, schedule: &mut Schedule) -> Option<bool> {
         loop {
-            if schedule.is_due(
-                Instant::now(),
-                self.removals.freed_bytes.load(Ordering::Relaxed),
-                self.store_bytes(),
-                self.room(),
-            ) {
-                *schedule = Schedule::default();
+            let now = Instant::now();
+            if schedule.may_check(now) && self.is_compaction_due(schedule, now) {
+                *schedule = Schedule::after_compaction(now);
                 self.request_compaction();
             }
             let compacts =
@@ -55,24 +51,18 @@ impl DatabaseState {
 
     pub(super) fn merge_all(&self) {
         let mut schedule = Schedule::default();
+        let mut has_warned = false;
         loop {
             self.update_merge_bytes();
             let Some(compacts) = self.await_merges(&mut schedule) else { return };
-            // Failed flushes and merges leave files behind, which may take the space that the next merge
-            // needs.
-            self.trees.iter().for_each(Tree::remove_leftovers);
-            let merged = self.merge_in_turns().and_then(|()| self.compact_or_prune(compacts));
+            let merged = self.compact_or_prune(compacts, &mut has_warned).and_then(|()| self.merge_round());
             self.tasks.change(|state| {
                 state.compactions.ended = state.compactions.begun;
                 state.is_merging = false;
-                state.merges_are_due |= merged.is_err();
+                state.merges_are_due |= !matches!(merged, Ok(false));
                 let what = "tables cannot be merged";
                 state.has_failed |= self.is_permanent(&merged, &mut state.merge_lacks_room, what);
             });
-            if matches!(merged, Err(EngineError::NoRoom)) {
-                // The merge may find enough space without this file.
-                drop(lock(&self.journal).remove_spare());
-            }
             if merged.is_err() {
                 self.tasks.pause(RETRY_PAUSE);
             }
@@ -80,92 +70,66 @@ impl DatabaseState {
     }
 
     /// Runs a compaction, or prunes the removal log. This work is optional, so only damage counts as a
-    /// failure.
-    fn compact_or_prune(&self, compacts: bool) -> Result<(), EngineError> {
+    /// failure. A full disk retries every second, so only the first of several failures is logged.
+    fn compact_or_prune(&self, compacts: bool, has_warned: &mut bool) -> Result<(), EngineError> {
         let done = if compacts {
             self.compact()
         } else if self.removals.has_grown() {
             self.prune_removals()
         } else {
-            Ok(())
+            return Ok(());
         };
         match done {
             // The removal log is pruned once merges have freed enough space.
             Err(EngineError::NoRoom) if !compacts => Ok(()),
             Err(error) if !error.is_damage() => {
-                tracing::warn!(%error, "the space of deleted values cannot be reclaimed now");
+                if !std::mem::replace(has_warned, true) {
+                    tracing::warn!(%error, "the space of deleted values cannot be reclaimed now");
+                }
                 Ok(())
             }
-            done => done,
-        }
-    }
-
-    /// Runs all necessary merges, round-robin across the keyspaces. Merging the records can take minutes, and
-    /// meanwhile every flush also adds a table to the small keyspaces.
-    pub(super) fn merge_in_turns(&self) -> Result<(), EngineError> {
-        let mut has_merged = true;
-        while has_merged {
-            has_merged = false;
-            for tree in &self.trees {
-                has_merged |= self.merge(tree)?;
+            done => {
+                *has_warned = false;
+                done
             }
         }
-        Ok(())
     }
 
-    /// Runs the next merge in `tree`, and returns whether there was one. If space is low, runs all of them
-    /// and returns `false`.
-    fn merge(&self, tree: &Tree) -> Result<bool, EngineError> {
-        let Limits { table_bytes, merged_flushes, .. } = self.limits();
-        let usual = Merge::Usual { table_bytes, flushes: merged_flushes };
-        if !self.is_room_scarce() {
-            return self.merge_once(tree, usual);
+    /// Runs the most urgent merge of each keyspace, and returns whether there was one. The keyspaces take
+    /// turns, because every flush also adds a table to the small ones.
+    pub fn merge_round(&self) -> Result<bool, EngineError> {
+        let limits = self.limits();
+        let mut has_merged = false;
+        for tree in &self.trees {
+            let mut due = tree.runs().due_merge(limits.merged_flushes, limits.top_level_bytes());
+            has_merged |= due.is_some();
+            while let Some(merge) = due {
+                due = self.merge_step(tree, merge)?;
+            }
         }
-        self.merge_into_last_level(tree)?;
-        self.merge_with(tree, usual)?;
-        Ok(false)
+        Ok(has_merged)
     }
 
-    /// Repeats `merge` until there is nothing left to merge, or until it is only chasing new writes.
-    pub fn merge_with(&self, tree: &Tree, merge: Merge) -> Result<(), EngineError> {
-        let mut merges = 0..(tree.tables().len() + 64) * tree.level_bytes().len();
-        while merges.next().is_some() && self.merge_once(tree, merge)? {}
-        Ok(())
-    }
-
-    /// Runs `merge`, unless the database is closing or the disk has no space for a regular merge.
-    pub fn merge_once(&self, tree: &Tree, merge: Merge) -> Result<bool, EngineError> {
+    /// Runs one step of `merge`, and publishes the new tables to readers. Returns the rest of the merge, or
+    /// `None` if it is complete or the database is closing.
+    pub fn merge_step(&self, tree: &Tree, merge: Merge) -> Result<Option<Merge>, EngineError> {
         if self.is_closing() {
-            return Ok(false);
+            return Ok(None);
         }
-        if !self.disk_space.has_free(self.merge_bytes(tree)) {
-            return Err(EngineError::NoRoom);
-        }
-        self.run_merge(tree, merge)
-    }
-
-    /// Runs one merge and publishes the new tables to readers. Returns `false` if there was nothing to merge.
-    pub fn run_merge(&self, tree: &Tree, merge: Merge) -> Result<bool, EngineError> {
-        let Some(replaced) = tree.merge(merge)? else { return Ok(false) };
+        let merged = tree.merge_step(merge, self.limits().table_bytes, self.disk_space.usable_bytes())?;
+        let Some(step) = merged else { return Ok(None) };
         self.tasks.merges.fetch_add(1, Ordering::Relaxed);
         self.publish_tables(|_| ());
         self.update_merge_bytes();
         // The writer may be waiting for this merge.
         self.tasks.change(|_| ());
-        replaced.free();
-        Ok(true)
+        step.replaced.free();
+        Ok(step.rest)
     }
 
     pub(super) fn update_merge_bytes(&self) {
-        let largest = self.trees.iter().map(|tree| self.merge_bytes(tree)).max();
-        self.tasks.merge_bytes.store(largest.unwrap_or(0), Ordering::Relaxed);
         let table_bytes = self.limits().table_bytes;
-        let largest = self.trees.iter().map(|tree| tree.level_merge_bytes(table_bytes)).max();
-        self.tasks.level_merge_bytes.store(largest.unwrap_or(0), Ordering::Relaxed);
-    }
-
-    pub fn merge_bytes(&self, tree: &Tree) -> u64 {
-        let Limits { table_bytes, merged_flushes, .. } = self.limits();
-        tree.merge_bytes(table_bytes, merged_flushes)
+        let largest = self.trees.iter().map(|tree| tree.runs().merge_bytes(table_bytes)).max();
+        self.tasks.merge_bytes.store(largest.unwrap_or(0), Ordering::Relaxed);
     }
 }

@@ -32,9 +32,8 @@ fn create_database_that_merges() -> (TempDir, Database) {
     (dir, Database { _upkeep: upkeep, shared, repairs: 0, token_filter: TokenFilter::default() })
 }
 
-/// Without this space, the new tables could grow too large to merge, and the disk would stay full forever.
 #[test]
-fn space_is_kept_free_for_the_merge_of_all_new_tables() {
+fn space_is_kept_free_for_a_merge() {
     let (_dir, db) = create_database_that_merges();
     let value = vec![7; 100_000];
     for _ in 0..10 {
@@ -62,12 +61,12 @@ fn writes_continue_while_a_long_merge_is_running() {
         batch.insert(Keyspace::Records, key, key);
         db.write(batch).expect("written");
     };
-    for _ in 0..2 * RUNS_MAX_WITHOUT_ROOM {
+    for _ in 0..RUNS_MAX / 2 {
         write("a");
         db.shared.freeze().expect("there is enough space");
         drop(db.shared.tasks.wait(|state| state.frozen.is_empty()));
     }
-    assert_eq!(db.shared.runs(), 2 * RUNS_MAX_WITHOUT_ROOM);
+    assert_eq!(db.shared.runs(), RUNS_MAX / 2);
     // From here on, every write freezes a generation.
     db.set_memory_max(1);
     let (done, is_done) = std::sync::mpsc::channel();

@@ -34,7 +34,7 @@ impl Tree {
         note_gaps: impl FnOnce(Vec<Tokens>) -> Result<(), EngineError>,
     ) -> Result<(), EngineError> {
         let gaps = FoundGaps::default();
-        let temporary = self.path().join("repaired");
+        let temporary = self.path.join("repaired");
         let mut records = 0;
         // The writer fails if an earlier attempt left this file behind.
         drop(fs::remove_file(&temporary));
@@ -55,7 +55,7 @@ impl Tree {
         }
         fs::rename(&temporary, &*table.path)?;
         sync_directory(parent_of(&table.path))?;
-        replace_checksum(self.path(), table.checksum(), checksum)
+        replace_checksum(&self.path, table.checksum(), checksum)
     }
 }
 

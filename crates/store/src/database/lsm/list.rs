@@ -1,71 +1,138 @@
-//! Reading and patching the files in which `lsm-tree` lists a tree's tables.
+//! The files that list a tree's tables, in the format of `lsm-tree`. Each change writes a new list, `v1`,
+//! `v2` and so on, and then names it in the file `current`.
 
 use std::fs::{self, File};
-use std::io;
-use std::os::unix::fs::FileExt;
+use std::io::{self, Cursor, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 
-use lsm_tree::{AbstractTree, Checksum, SeqNo};
+use lsm_tree::{Checksum, SeqNo};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{DROP_OLD_VERSIONS, EngineError, Tree};
-use crate::file_system::{replace, sync_directory};
+use super::runs::{LEVELS, Runs};
+use super::{EngineError, Tree};
+use crate::file_system::{TEMPORARY, replace, sync_directory, with_suffix};
 use crate::sync::lock;
 
+/// The code for the only kind of checksum.
+const XXH3: u8 = 0;
+
+pub struct ListFiles {
+    /// The number of the last list that became durable.
+    durable: u64,
+    /// The number of the last list that `current` may name.
+    named: u64,
+    /// The new tables of the lists after `durable`. A crash may leave such a list in effect, so they must stay
+    /// until a later one is durable.
+    tables_in_doubt: Vec<PathBuf>,
+}
+
+impl ListFiles {
+    pub fn new(number: u64) -> Self {
+        Self { durable: number, named: number, tables_in_doubt: Vec::new() }
+    }
+}
+
 impl Tree {
-    /// Takes the lock that the library holds while it changes the list. The holder cannot query the current
-    /// list.
+    /// Keeps the list from changing.
     pub fn lock_list(&self) -> impl Sized {
-        self.inner.get_version_history_lock()
+        lock(&self.list_files)
     }
 
     pub fn is_list_damaged(&self) -> bool {
         let _unchanged = self.lock_list();
-        read(self.path()).is_err_and(|error| error.is_damage())
+        read(&self.path).is_err_and(|error| error.is_damage())
     }
 
     pub fn rewrite_list(&self) -> Result<(), EngineError> {
-        self.register(&[])
+        self.change_list(&mut Vec::new(), |_| ())
     }
 
-    pub(super) fn register(&self, tables: &[lsm_tree::Table]) -> Result<(), EngineError> {
-        self.change_list(|tree| tree.register_tables(tables, None, None, &[], DROP_OLD_VERSIONS))
+    /// Deletes the tables of a failed change, so that retries cannot fill the disk with them.
+    pub(super) fn settle_list(&self) -> Result<(), EngineError> {
+        let is_settled = lock(&self.list_files).tables_in_doubt.is_empty();
+        if is_settled { Ok(()) } else { self.rewrite_list() }
     }
 
-    /// Runs `change`, which may replace the table list. On failure, restores the old list on disk if
-    /// possible.
-    pub(super) fn change_list(
+    /// Applies `change` to the runs, once a list of the result is durable. Empties `new_tables`, the files that
+    /// the change adds, unless they are safe to delete.
+    pub(super) fn change_list<T>(
         &self,
-        change: impl FnOnce(&lsm_tree::Tree) -> lsm_tree::Result<()>,
-    ) -> Result<(), EngineError> {
-        self.undo_failed_change()?;
-        Ok(change(&self.inner).inspect_err(|_| drop(self.undo_failed_change()))?)
-    }
+        new_tables: &mut Vec<PathBuf>,
+        change: impl FnOnce(&mut Runs) -> T,
+    ) -> Result<T, EngineError> {
+        let mut files = lock(&self.list_files);
+        let mut runs = self.runs();
+        let result = change(&mut runs);
+        let number = files.named + 1;
+        let list = encode(&runs)?;
+        let current = self.path.join("current");
+        let next = with_suffix(&current, TEMPORARY);
+        write_file(&list_path(&self.path, number), &list)?;
+        write_file(&next, &pointer(number, &list))?;
+        sync_directory(&self.path)?;
 
-    /// Points `current` back at the table list that the tree is using. A change can fail after `current`
-    /// already points at the next list, and a retry would start by truncating that file. `current` is
-    /// overwritten in place because the disk may be full; it fits in one sector.
-    fn undo_failed_change(&self) -> Result<(), EngineError> {
-        // No retry may start in the meantime, because it could write the same list and succeed.
-        static UNDOING: Mutex<()> = Mutex::new(());
-        let _undoing = lock(&UNDOING);
-        let path = self.path();
-        let name = path.join("current");
-        let history = self.lock_list();
-        let named = fs::read(&name).unwrap_or_default();
-        drop(history);
-        let used = self.inner.current_version().id();
-        let _history = self.lock_list();
-        if !named.starts_with(&(used + 1).to_le_bytes()) || fs::read(&name)? != named {
-            return Ok(());
+        files.named = number;
+        if let Err(error) = fs::rename(next, current).and_then(|()| sync_directory(&self.path)) {
+            files.tables_in_doubt.append(new_tables);
+            return Err(error.into());
         }
-        let checksum = xxh3_128(&fs::read(path.join(format!("v{used}")))?);
-        let file = File::options().write(true).open(name)?;
-        file.write_all_at(&[&used.to_le_bytes()[..], &checksum.to_le_bytes()].concat(), 0)?;
-        file.sync_data()?;
-        Ok(sync_directory(path)?)
+        new_tables.clear();
+        *lock(&self.runs) = runs;
+        let old_lists = (files.durable..number).map(|old| list_path(&self.path, old));
+        // Opening the tree deletes what is left.
+        old_lists.chain(files.tables_in_doubt.drain(..)).for_each(|file| drop(fs::remove_file(file)));
+        files.durable = number;
+        Ok(result)
     }
+}
+
+fn write_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = File::create(path)?;
+    file.write_all(bytes)?;
+    file.sync_all()
+}
+
+fn list_path(tree: &Path, number: u64) -> PathBuf {
+    tree.join(format!("v{number}"))
+}
+
+/// Returns the content of `current`.
+fn pointer(number: u64, list: &[u8]) -> Vec<u8> {
+    [&number.to_le_bytes()[..], &xxh3_128(list).to_le_bytes(), &[XXH3]].concat()
+}
+
+fn encode(runs: &Runs) -> Result<Vec<u8>, EngineError> {
+    const LEVEL_COUNT: u8 = LEVELS as u8 + 1;
+    let mut tables = vec![LEVEL_COUNT];
+    for level in runs.to_listed() {
+        // So many flushes accumulate only while merges lack space.
+        tables.push(u8::try_from(level.len()).map_err(|_| EngineError::NoRoom)?);
+        for run in level {
+            tables.extend((run.tables().len() as u32).to_le_bytes());
+            for table in run.tables() {
+                tables.extend(table.id().to_le_bytes());
+                tables.push(XXH3);
+                tables.extend(table.checksum().into_u128().to_le_bytes());
+                tables.extend(table.global_seqno().to_le_bytes());
+            }
+        }
+    }
+    let sections: [(&str, &[u8]); 8] = [
+        ("format_version", &[3]),
+        ("crate_version", b"3.1.10"),
+        ("tree_type", &[0]),
+        ("level_count", &[LEVEL_COUNT]),
+        ("filter_hash_type", &[XXH3]),
+        ("tables", &tables),
+        ("blob_files", &[0; 4]),
+        ("blob_gc_stats", &[0; 4]),
+    ];
+    let mut writer = sfa::Writer::from_writer(Cursor::new(Vec::new()));
+    for (name, bytes) in sections {
+        writer.start(name)?;
+        writer.write_all(bytes)?;
+    }
+    Ok(writer.into_inner().map_err(lsm_tree::Error::from)?.into_inner())
 }
 
 /// Returns the path of `current`, and the number of the table list that it points at.
@@ -90,7 +157,7 @@ pub struct ListedTable {
 /// bit flip, the library could read a shorter list and delete the tables missing from it.
 pub fn read(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
     let (current, number) = current(path)?;
-    let list = fs::read(path.join(format!("v{number}"))).unwrap_or_default();
+    let list = fs::read(list_path(path, number)).unwrap_or_default();
     let is_intact = fs::read(&current)?.get(8..24) == Some(&xxh3_128(&list).to_le_bytes());
     let reason = format!("the table list v{number} is missing or does not match it");
     is_intact.then(|| parse(&list)).flatten().ok_or_else(|| EngineError::damaged(&current, reason))
@@ -123,10 +190,10 @@ fn parse(list: &[u8]) -> Option<Vec<ListedTable>> {
 /// Replaces a table's checksum in the table list in `path`. No open tree may be using the list.
 pub fn replace_checksum(path: &Path, old: Checksum, new: Checksum) -> Result<(), EngineError> {
     let (current, number) = current(path)?;
-    let mut list = fs::read(path.join(format!("v{number}")))?;
+    let mut list = fs::read(list_path(path, number))?;
     let at = list.windows(16).position(|bytes| bytes == old.into_u128().to_le_bytes());
     let at = at.ok_or_else(|| EngineError::damaged(path, "a table is missing from its list"))?;
     list[at..at + 16].copy_from_slice(&new.into_u128().to_le_bytes());
-    replace(&path.join(format!("v{}", number + 1)), &list)?;
-    Ok(replace(&current, &[&(number + 1).to_le_bytes()[..], &xxh3_128(&list).to_le_bytes(), &[0]].concat())?)
+    replace(&list_path(path, number + 1), &list)?;
+    Ok(replace(&current, &pointer(number + 1, &list))?)
 }

@@ -5,19 +5,13 @@
 //! would then have to wait for the disk to write or discard dozens of megabytes, which takes hundreds of
 //! milliseconds.
 
-use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::os::unix::fs::MetadataExt;
-use std::panic::AssertUnwindSafe;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
-use lsm_tree::{SequenceNumberCounter, Tree};
-
-use super::table;
 use crate::yielding::Turns;
 
 const SYNC_STEP_BYTES: usize = 512 << 10;
@@ -26,9 +20,6 @@ const SYNC_STEP_BYTES: usize = 512 << 10;
 const PAUSE_FACTOR: u32 = 3;
 /// After a disk stall, a longer pause would only delay the work.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
-/// Flushes and merges number their tables from the same counter, so an unfinished table is always among the
-/// newest few.
-const NEWEST_TABLES: u64 = 8;
 const FREE_STEP_BYTES: u64 = 4 << 20;
 /// The most replaced tables to keep open, since each uses a file descriptor.
 const REPLACED_TABLES_MAX: usize = 64;
@@ -38,7 +29,7 @@ const READERS_WAIT: Duration = Duration::from_millis(100);
 /// Checks that tell flushes and merges whether they have time to pause and space to continue. The trees are
 /// opened before their database, which installs the checks later. Until then, nothing pauses or stops.
 #[derive(Clone, Default)]
-pub struct Slack(Arc<AssertUnwindSafe<SlackChecks>>);
+pub struct Slack(Arc<SlackChecks>);
 
 #[derive(Default)]
 struct SlackChecks {
@@ -66,14 +57,9 @@ impl Slack {
     }
 }
 
-/// Paces one flush or merge: syncs the unfinished tables in small steps, pauses after each step, and yields
+/// Paces one flush or merge: syncs the unfinished table in small steps, pauses after each step, and yields
 /// the CPU to other threads.
-#[derive(Clone)]
 pub struct Pacer {
-    folder: PathBuf,
-    next_table: SequenceNumberCounter,
-    /// The length of each of the newest tables at its last sync.
-    synced: BTreeMap<u64, u64>,
     unsynced_bytes: usize,
     /// When the current step started, or `None` if it has not.
     step_began: Option<Instant>,
@@ -82,28 +68,20 @@ pub struct Pacer {
 }
 
 impl Pacer {
-    pub fn new(tree: &Tree, slack: &Slack) -> Self {
-        Self {
-            folder: tree.config.path.join(table::FOLDER),
-            next_table: tree.table_id_counter.clone(),
-            synced: BTreeMap::new(),
-            unsynced_bytes: 0,
-            step_began: None,
-            slack: slack.clone(),
-            turns: Turns::default(),
-        }
+    pub fn new(slack: &Slack) -> Self {
+        Self { unsynced_bytes: 0, step_began: None, slack: slack.clone(), turns: Turns::default() }
     }
 
     /// Accounts for an entry, and syncs and pauses if a step is complete. An error must fail the flush or
     /// merge, because the final sync of the table may not report it again.
-    pub fn before_entry(&mut self, bytes: usize) -> io::Result<()> {
+    pub fn before_entry(&mut self, bytes: usize, table: &File) -> io::Result<()> {
         self.turns.yield_if_due();
         let began = *self.step_began.get_or_insert_with(Instant::now);
         self.unsynced_bytes += bytes;
         if self.unsynced_bytes < SYNC_STEP_BYTES {
             return Ok(());
         }
-        self.sync_new_tables()?;
+        table.sync_data()?;
         if !self.slack.has_space() {
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -113,46 +91,6 @@ impl Pacer {
         self.unsynced_bytes = 0;
         self.step_began = None;
         Ok(())
-    }
-
-    fn sync_new_tables(&mut self) -> io::Result<()> {
-        let next = self.next_table.get();
-        let newest = next.saturating_sub(NEWEST_TABLES)..next;
-        self.synced.retain(|table, _| newest.contains(table));
-        for table in newest {
-            let path = self.folder.join(table.to_string());
-            // A merge may have deleted the table already.
-            let Ok(length) = fs::metadata(&path).map(|file| file.len()) else { continue };
-            if self.synced.insert(table, length) != Some(length)
-                && let Ok(file) = File::open(path)
-            {
-                file.sync_data()?;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// `lsm-tree` passes every entry of a merge to a filter. This one keeps them all.
-impl CompactionFilter for Pacer {
-    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        self.before_entry(item.key().len() + item.value()?.len())?;
-        Ok(Verdict::Keep)
-    }
-}
-
-/// Gives each merge of a tree a [`Pacer`]. The factory is needed to open the tree, so the pacer is set
-/// afterwards.
-#[derive(Default)]
-pub struct PacedMerges(pub OnceLock<Pacer>);
-
-impl Factory for PacedMerges {
-    fn name(&self) -> &str {
-        "pacing"
-    }
-
-    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::new(self.0.get().expect("the tree is open").clone())
     }
 }
 
@@ -196,9 +134,12 @@ fn shrink_if_deleted(file: &File, deadline: Instant) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::path::PathBuf;
+
     use super::*;
-    use crate::database::lsm::tests::{FULL, new_tree};
-    use crate::database::lsm::{Caches, EngineError, Slice, TableSpan};
+    use crate::database::lsm::tests::merge_flushes;
+    use crate::database::lsm::{Caches, EngineError, Slice};
 
     #[test]
     fn only_unlinked_tables_are_shrunk() {
@@ -215,23 +156,12 @@ mod tests {
         assert_eq!(files.map(|file| file.metadata().expect("a length").len()), [0, bytes, bytes]);
     }
 
-    /// Adds a table that appears to be still being written. It links to `/dev/null`, which cannot be synced,
-    /// so every sync shows up as an error.
-    fn add_unfinished_table(tree: &Tree) {
-        let path = table::path(&tree.config.path, tree.table_id_counter.next());
-        std::os::unix::fs::symlink("/dev/null", path).expect("a link");
-    }
-
     #[test]
-    fn a_new_table_is_synced_after_a_step_and_not_again_unless_it_grows() {
-        let (_dir, tree) = new_tree();
-        let mut pacer = Pacer::new(&tree.inner, &Slack::default());
-        let _deleted = tree.inner.table_id_counter.next();
-        add_unfinished_table(&tree.inner);
-
-        assert!(pacer.before_entry(SYNC_STEP_BYTES - 1).is_ok());
-        assert!(pacer.before_entry(1).is_err());
-        assert!(pacer.before_entry(SYNC_STEP_BYTES).is_ok());
+    fn a_table_is_synced_after_each_step_and_a_failure_is_reported() {
+        let unsyncable = File::open("/dev/null").expect("opened");
+        let mut pacer = Pacer::new(&Slack::default());
+        assert!(pacer.before_entry(SYNC_STEP_BYTES - 1, &unsyncable).is_ok());
+        assert!(pacer.before_entry(1, &unsyncable).is_err());
     }
 
     #[test]
@@ -244,10 +174,10 @@ mod tests {
         for sequence in 1..=2 {
             let value = Slice::from(vec![7; SYNC_STEP_BYTES / 2]);
             let entries = (0..6).map(|key| Ok((Slice::from([key]), sequence, Some(value.clone()))));
-            tree.add(TableSpan::Any, entries).expect("flushed");
+            tree.add(u64::MAX, entries).expect("flushed");
             assert_eq!(questions.try_iter().count(), 3);
         }
-        tree.merge(FULL).expect("merged");
+        merge_flushes(&tree).expect("merged");
         assert_eq!(questions.try_iter().count(), 3);
     }
 
@@ -258,27 +188,14 @@ mod tests {
         let tree = caches.create(dir.path()).expect("a tree");
         let flush = |sequence| {
             let entry = (Slice::from("key"), sequence, Some(Slice::from(vec![7; SYNC_STEP_BYTES])));
-            tree.add(TableSpan::Any, std::iter::once(Ok(entry)))
+            tree.add(u64::MAX, std::iter::once(Ok(entry)))
         };
         assert!(flush(1).is_ok() && flush(2).is_ok());
         caches.slack.set_space_check(|| false);
 
         assert!(matches!(flush(3), Err(EngineError::NoRoom)));
-        assert!(matches!(tree.merge(FULL), Err(EngineError::NoRoom)));
+        assert!(matches!(merge_flushes(&tree), Err(EngineError::NoRoom)));
         assert_eq!(tree.last_sequence(), Some(2));
-    }
-
-    #[test]
-    fn flushes_and_merges_fail_if_one_of_their_syncs_fails() {
-        let (_dir, tree) = new_tree();
-        let flush = |sequence| {
-            let entry = (Slice::from("key"), sequence, Some(Slice::from(vec![7; SYNC_STEP_BYTES])));
-            tree.add(TableSpan::Any, std::iter::once(Ok(entry)))
-        };
-        assert!(flush(1).is_ok() && flush(2).is_ok());
-        add_unfinished_table(&tree.inner);
-
-        assert!(flush(3).is_err());
-        assert!(tree.merge(FULL).is_err());
+        assert_eq!(fs::read_dir(tree.table_folder()).expect("listed").count(), 2, "no file is left behind");
     }
 }

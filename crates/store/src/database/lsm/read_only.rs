@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use lsm_tree::Table;
-use lsm_tree::merge::Merger;
 
 use super::damaged::{FoundGaps, Versions, read_table};
 use super::list::{self, ListedTable};
-use super::{Caches, EngineError, Entry, Slice, from_internal, table, to_internal};
+use super::merge::latest_entries;
+use super::{Caches, EngineError, Entry, Slice, table, to_internal};
 use crate::database::ALL_TOKENS;
 use crate::sync::lock;
 
@@ -82,13 +82,6 @@ fn last_values(
     recent: Vec<Entry>,
 ) -> impl Iterator<Item = Result<Entry<Slice>, EngineError>> {
     tables.push(Box::new(recent.into_iter().map(to_internal).map(Ok)));
-    let mut last = None;
-    Merger::new(tables).filter_map(move |version| match version.map(from_internal) {
-        Ok((key, ..)) if last.as_ref() == Some(&key) => None,
-        Ok((key, sequence, value)) => {
-            last = Some(key.clone());
-            Some(Ok((key, sequence, value?)))
-        }
-        Err(error) => Some(Err(error.into())),
-    })
+    latest_entries(tables)
+        .filter_map(|entry| entry.map(|(key, sequence, value)| Some((key, sequence, value?))).transpose())
 }

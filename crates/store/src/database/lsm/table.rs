@@ -4,12 +4,13 @@ use std::fs::{DirEntry, File};
 use std::io::{self, Read};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 
 use lsm_tree::Checksum;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::damaged::Versions;
-use super::{EngineError, Entry, from_internal};
+use super::{EngineError, Entry, Slice, from_internal};
 use crate::file_system::{DIRECT_IO, is_unreadable};
 
 pub const FOLDER: &str = "tables";
@@ -40,11 +41,7 @@ impl Table {
 
     /// Reads all entries, bypassing the index and the cache.
     pub fn scan(&self) -> impl Iterator<Item = Result<Entry, EngineError>> + use<> {
-        let entries: Versions = match self.0.scan() {
-            Ok(entries) => Box::new(entries),
-            Err(error) => Box::new(std::iter::once(Err(error))),
-        };
-        entries.map(|entry| Ok(from_internal(entry?)))
+        versions(&self.0).map(|entry| Ok(from_internal(entry?)))
     }
 
     /// Verifies the table's checksum. `keep_going` is called with the number of bytes in each step, and can
@@ -55,6 +52,26 @@ impl Table {
     pub fn check(&self, keep_going: impl FnMut(u64) -> bool) -> Result<(), EngineError> {
         check_file(self.path(), self.0.checksum(), keep_going)
     }
+}
+
+/// Reads all versions in `table`, bypassing the index and the cache.
+pub fn versions(table: &lsm_tree::Table) -> Versions {
+    match table.scan() {
+        Ok(versions) => Box::new(versions),
+        Err(error) => Box::new(std::iter::once(Err(error))),
+    }
+}
+
+pub fn first_key(table: &lsm_tree::Table) -> &Slice {
+    table.metadata.key_range.min()
+}
+
+pub fn last_key(table: &lsm_tree::Table) -> &Slice {
+    table.metadata.key_range.max()
+}
+
+pub fn delete_when_unused(table: &lsm_tree::Table) {
+    table.is_deleted.store(true, Ordering::Release);
 }
 
 /// Returns the disk space used by `table`. The size that `lsm-tree` reports covers only the data blocks. With

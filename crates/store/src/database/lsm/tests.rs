@@ -1,15 +1,16 @@
 //! Tests of what this module adds to the library.
 
+mod merges;
+
+use std::fs;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use tempfile::TempDir;
 
 use super::*;
 use crate::testing::memory_directory;
 
-pub const FULL: Merge = Merge::Full { table_bytes: u64::MAX };
 const KEYS_PER_TABLE: usize = 200;
 
 pub fn new_tree() -> (TempDir, Tree) {
@@ -21,7 +22,13 @@ pub fn new_tree() -> (TempDir, Tree) {
 /// Adds one table in which all `keys` have the same batch and value. A value of 4 KiB fills a block.
 pub fn add<K: Into<Slice>>(tree: &Tree, keys: impl IntoIterator<Item = K>, batch: u64, value: Option<&[u8]>) {
     let entries = keys.into_iter().map(|key| Ok((key.into(), batch, value.map(Slice::from))));
-    tree.add(TableSpan::Any, entries).expect("written");
+    tree.add(u64::MAX, entries).expect("written");
+}
+
+/// Merges all flushes into the top level, in one step.
+pub fn merge_flushes(tree: &Tree) -> Result<(), EngineError> {
+    let merge = tree.runs().merge_of_flushes(u64::MAX, u64::MAX).expect("a flush");
+    tree.merge_step(merge, u64::MAX, u64::MAX).map(drop)
 }
 
 pub fn patch(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {
@@ -59,28 +66,21 @@ fn files_of_other_programs_are_not_damage() {
 }
 
 #[test]
-fn a_change_that_fails_after_updating_current_restores_the_old_list() {
-    let (dir, tree) = new_tree();
-    add(&tree, [[1]], 1, Some(b""));
-    let (name, used) = list::current(dir.path()).expect("readable");
-    let before = fs::read(&name).expect("readable");
-    let failed = tree.change_list(|_| {
-        fs::write(&name, [&(used + 1).to_le_bytes()[..], &[0; 17]].concat())?;
-        Err(io::Error::from(io::ErrorKind::StorageFull).into())
-    });
-    assert!(matches!(failed, Err(EngineError::NoRoom)));
-    assert_eq!(fs::read(&name).expect("readable"), before);
-}
-
-#[test]
-fn narrow_tables_hold_keys_of_one_part_each() {
-    for (span, tables) in [(TableSpan::Any, 1), (TableSpan::Narrow, 64)] {
-        let (_dir, tree) = new_tree();
-        let entries = (0..=u8::MAX).map(|first| Ok((Slice::from([first, 7]), 1, Some(Slice::from([first])))));
-        tree.add(span, entries).expect("written");
-        assert_eq!(tree.tables().len(), tables, "{span:?}");
-        let found = tree.snapshot().range((Bound::Unbounded, Bound::Unbounded));
-        assert_eq!(found.filter(Result::is_ok).count(), 256, "{span:?}");
+fn the_tables_of_a_failed_change_stay_exactly_while_the_list_on_disk_may_name_them() {
+    // A directory in place of a file makes the change fail at that file.
+    for (blocked, files_left) in [("v1", 0), ("current.tmp", 0), ("current", 1)] {
+        let (dir, tree) = new_tree();
+        let blocked = dir.path().join(blocked);
+        drop(fs::remove_file(&blocked));
+        fs::create_dir(&blocked).expect("created");
+        for _ in 0..3 {
+            assert!(tree.add(u64::MAX, std::iter::once(Ok(([1].into(), 1, None)))).is_err());
+            assert_eq!((tree.tables().len(), files(&tree.table_folder()).len()), (0, files_left));
+        }
+        fs::remove_dir(blocked).expect("removed");
+        add(&tree, [[2]], 2, None);
+        assert_eq!(files(dir.path()).len(), 3, "a table, a list and `current`");
+        assert_eq!(Caches::default().open(dir.path()).expect("opened").last_sequence(), Some(2));
     }
 }
 
@@ -158,22 +158,22 @@ fn the_size_of_a_tree_and_of_its_next_merge_covers_the_files_for_keys_of_any_len
         let estimate = 40 * (key_bytes + index_bytes(key_bytes, 1)) as u64 + 4_096;
         assert!(bytes_of_files(&tree) <= estimate, "keys of {key_bytes} bytes");
         add(&tree, keys, 2, Some(b"w"));
-        let expected = tree.merge_bytes(1 << 20, 4);
-        tree.merge(FULL).expect("merged");
+        let expected = tree.runs().merge_bytes(1 << 20);
+        merge_flushes(&tree).expect("merged");
         let files = bytes_of_files(&tree);
         assert!(files <= expected, "keys of {key_bytes} bytes");
         assert!((files..files + 8_192).contains(&tree.bytes()), "keys of {key_bytes} bytes");
-        assert_eq!(tree.merge_bytes(1 << 20, 4), tree.bytes());
+        assert_eq!(tree.runs().merge_bytes(1 << 20), tree.bytes());
     }
 }
 
 #[test]
 fn a_merge_does_not_undo_the_compression_of_older_tables() {
     let (_dir, tree) = new_tree();
-    add(&tree, (0..100).map(|key| [key]), 1, Some(&[0; 100_000]));
-    tree.merge(FULL).expect("merged");
+    (0..2).for_each(|batch| add(&tree, (0..100).map(|key| [key]), batch, Some(&[0; 100_000])));
+    merge_flushes(&tree).expect("merged");
     (2..6).for_each(|batch| add(&tree, [[0], [99]], batch, Some(b"v")));
-    let expected = tree.merge_bytes(1 << 20, 4);
-    assert!(tree.merge(Merge::Usual { table_bytes: 1 << 20, flushes: 4 }).expect("no error").is_some());
+    let expected = tree.runs().merge_bytes(1 << 20);
+    merge_flushes(&tree).expect("merged");
     assert!(bytes_of_files(&tree) <= expected, "{} of {expected} bytes", bytes_of_files(&tree));
 }

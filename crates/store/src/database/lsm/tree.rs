@@ -1,22 +1,15 @@
 //! Opening a tree, and adding tables to it.
 
-use std::collections::BTreeSet;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
-use lsm_tree::config::{
-    BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, PinningPolicy,
-    RestartIntervalPolicy,
-};
-use lsm_tree::{
-    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, InternalValue,
-    SequenceNumberCounter,
-};
+use lsm_tree::{AbstractTree, AnyTree, Cache, Config, DescriptorTable, SequenceNumberCounter, TreeId};
 
-use super::pacing::{PacedMerges, Pacer};
-use super::{EngineError, Entry, Slack, Table, list, table, to_internal};
+use super::list::{self, ListFiles};
+use super::runs::{Run, Runs};
+use super::writer::{NewTables, Purpose};
+use super::{EngineError, Entry, Slack, Table, table};
 use crate::file_system::sync_directory;
 use crate::sync::lock;
 
@@ -27,6 +20,7 @@ const FILES_MAX: usize = 256;
 const IGNORED_PREFIX: &str = "._";
 
 /// The caches that the trees of all keyspaces share.
+#[derive(Clone)]
 pub struct Caches {
     pub(super) cache: Arc<Cache>,
     pub(super) files: Arc<DescriptorTable>,
@@ -60,11 +54,9 @@ impl Caches {
 
     /// Creates an empty tree, or opens an existing one without checking it.
     pub fn create(&self, path: &Path) -> Result<Tree, EngineError> {
-        let merges = Arc::new(PacedMerges::default());
-        let config = config(path)
+        let config = Config::new(path, SequenceNumberCounter::default(), SequenceNumberCounter::default())
             .use_cache(self.cache.clone())
-            .use_descriptor_table(Some(self.files.clone()))
-            .with_compaction_filter_factory(Some(merges.clone()));
+            .use_descriptor_table(Some(self.files.clone()));
         let opened = config.open().map_err(|error| match error {
             lsm_tree::Error::Io(error) if !EngineError::is_io_damage(&error) => error.into(),
             error => {
@@ -74,8 +66,17 @@ impl Caches {
         let AnyTree::Standard(inner) = opened? else {
             return Err(EngineError::damaged(path, "it stores values in separate blob files"));
         };
-        merges.0.get_or_init(|| Pacer::new(&inner, &self.slack));
-        Ok(Tree { inner, slack: self.slack.clone(), leftovers: Mutex::default() })
+        let version = inner.current_version();
+        let levels =
+            version.iter_levels().map(|level| level.iter().map(|run| Run::new(run.to_vec())).collect());
+        Ok(Tree {
+            id: inner.id,
+            path: inner.config.path.clone(),
+            caches: self.clone(),
+            table_numbers: inner.table_id_counter.clone(),
+            runs: Mutex::new(Runs::from_listed(levels.collect())),
+            list_files: Mutex::new(ListFiles::new(version.id())),
+        })
     }
 }
 
@@ -102,141 +103,72 @@ fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// Returns fjall's settings, since the tables may come from fjall, with two exceptions. Indexes and filters
-/// are always partitioned into small blocks, because the cache rejects large ones and every lookup would
-/// reread them. And every merge compresses, because rewriting compressed tables uncompressed could take
-/// hundreds of times their space.
-fn config(path: &Path) -> Config {
-    let rate = BloomConstructionPolicy::FalsePositiveRate(0.0001);
-    let per_key = BloomConstructionPolicy::BitsPerKey(10.0);
-    Config::new(path, SequenceNumberCounter::default(), SequenceNumberCounter::default())
-        .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
-        .data_block_compression_policy(CompressionPolicy::new([CompressionType::None, CompressionType::Lz4]))
-        .index_block_partitioning_policy(PinningPolicy::all(true))
-        .filter_block_partitioning_policy(PinningPolicy::all(true))
-        .filter_policy(FilterPolicy::new([FilterPolicyEntry::Bloom(rate), FilterPolicyEntry::Bloom(per_key)]))
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TableSpan {
-    /// A table ends when it is full.
-    Any,
-    /// A table also ends when the first six bits of the key change. This lets a few deletes that are spread
-    /// over all keys be merged with the older tables one part at a time. Otherwise they could only be merged
-    /// with all older tables at once, which a full disk has no room for.
-    Narrow,
-}
-
-impl TableSpan {
-    fn part(self, key: &[u8]) -> u8 {
-        match self {
-            Self::Any => 0,
-            Self::Narrow => key.first().map_or(0, |first| first >> 2),
-        }
-    }
-}
-
 /// The tables of one keyspace.
 pub struct Tree {
-    pub(super) inner: lsm_tree::Tree,
-    slack: Slack,
-    /// The numbers of files that failed flushes and merges may have left behind. A flush holds this lock
-    /// while it creates tables that are not listed yet.
-    pub(super) leftovers: Mutex<Vec<Range<u64>>>,
+    /// Distinguishes this tree's tables in the caches.
+    pub(super) id: TreeId,
+    pub(super) path: PathBuf,
+    pub(super) caches: Caches,
+    pub(super) table_numbers: SequenceNumberCounter,
+    /// What the last durable list says. Never locked during I/O.
+    pub(super) runs: Mutex<Runs>,
+    /// Locked while the list changes.
+    pub(super) list_files: Mutex<ListFiles>,
 }
 
 impl Tree {
-    pub(super) fn path(&self) -> &Path {
-        &self.inner.tree_config().path
+    pub fn table_folder(&self) -> PathBuf {
+        self.path.join(table::FOLDER)
     }
 
-    pub fn table_folder(&self) -> PathBuf {
-        self.path().join(table::FOLDER)
+    /// Returns the current runs. Their files stay on the disk as long as the result exists.
+    pub fn runs(&self) -> Runs {
+        lock(&self.runs).clone()
     }
 
     pub fn tables(&self) -> Vec<Table> {
-        self.inner.current_version().iter_tables().cloned().map(Table).collect()
+        self.runs().tables().cloned().map(Table).collect()
     }
 
     /// Returns the disk space used by the tables.
     pub fn bytes(&self) -> u64 {
-        self.inner.current_version().iter_tables().map(table::disk_bytes).sum()
+        self.runs().bytes()
+    }
+
+    /// Returns the disk space used by the tables above the bottom level.
+    pub fn upper_bytes(&self) -> u64 {
+        self.runs().all()[1..].iter().map(Run::bytes).sum()
     }
 
     /// Returns the sequence number of the last batch in the tables.
     pub fn last_sequence(&self) -> Option<u64> {
-        self.inner.get_highest_persisted_seqno()
+        self.runs().tables().map(lsm_tree::Table::get_highest_seqno).max()
     }
 
     pub fn next_table_number(&self) -> u64 {
-        self.inner.next_table_id()
+        self.table_numbers.get()
     }
 
-    /// Durably writes `entries`, which must be sorted by key, to new tables.
+    /// Durably adds `entries`, which must be sorted by key, as a new flush.
     pub fn add(
         &self,
-        span: TableSpan,
+        table_bytes: u64,
         entries: impl Iterator<Item = Result<Entry, EngineError>>,
     ) -> Result<(), EngineError> {
-        let mut leftovers = lock(&self.leftovers);
-        let first = self.next_table_number();
-        self.write(span, entries).inspect_err(|_| leftovers.push(first..self.next_table_number()))
+        let mut new = NewTables::new(self, Purpose::Flush, table_bytes)?;
+        let tables = new.write(entries)?;
+        if tables.is_empty() { Ok(()) } else { new.install(|runs| runs.add_flush(&tables)) }
     }
 
-    fn write(
+    /// Like [`add`](Self::add), but fills the bottom level of an empty tree, so that no merge is needed.
+    pub fn load(
         &self,
-        span: TableSpan,
+        table_bytes: u64,
         entries: impl Iterator<Item = Result<Entry, EngineError>>,
     ) -> Result<(), EngineError> {
-        let mut pacer = Pacer::new(&self.inner, &self.slack);
-        let mut failure = None;
-        let mut values = entries
-            .map(|entry| {
-                let entry = entry.map_err(|error| {
-                    failure = Some(error);
-                    lsm_tree::Error::Unrecoverable
-                })?;
-                let internal = to_internal(entry);
-                pacer.before_entry(internal.key.user_key.len() + internal.value.len())?;
-                Ok(internal)
-            })
-            .peekable();
-        let part = |value: &lsm_tree::Result<InternalValue>| {
-            value.as_ref().map_or(0, |value| span.part(&value.key.user_key))
-        };
-        let mut tables = Vec::new();
-        let written = loop {
-            let Some(next) = values.peek().map(part) else { break Ok(()) };
-            let of_part = std::iter::from_fn(|| values.next_if(|value| part(value) == next));
-            match self.inner.flush_to_tables(of_part) {
-                Ok(written) => tables.extend(written.into_iter().flat_map(|(tables, _)| tables)),
-                Err(error) => break Err(error),
-            }
-        };
-        drop(values);
-        if let Some(failure) = failure {
-            return Err(failure);
-        }
-        written?;
-        if tables.is_empty() { Ok(()) } else { self.register(&tables) }
-    }
-
-    /// Deletes the table files left behind by failed flushes and merges, since the disk may be full. Must not
-    /// run during a merge, whose new tables are not listed yet either.
-    pub fn remove_leftovers(&self) {
-        let mut leftovers = lock(&self.leftovers);
-        let version = self.inner.current_version();
-        for numbers in leftovers.drain(..) {
-            // The table list may have been written even though the write reported a failure, in which case
-            // its tables are still needed.
-            if !list::current(self.path()).is_ok_and(|(_, number)| number == version.id()) {
-                continue;
-            }
-            let known: BTreeSet<u64> = version.iter_tables().map(|table| table.id()).collect();
-            for number in numbers.filter(|number| !known.contains(number)) {
-                // The file may never have been created.
-                drop(fs::remove_file(table::path(self.path(), number)));
-            }
-        }
+        assert_eq!(self.bytes(), 0, "only an empty tree can be loaded");
+        let mut new = NewTables::new(self, Purpose::Merge, table_bytes)?;
+        let tables = new.write(entries)?;
+        new.install(|runs| runs.replace(0, &[], &tables))
     }
 }

@@ -1,0 +1,118 @@
+//! Writes the new tables of a flush or a merge.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use lsm_tree::config::BloomConstructionPolicy;
+use lsm_tree::table::Writer;
+use lsm_tree::{CompressionType, Table};
+
+use super::pacing::Pacer;
+use super::runs::Runs;
+use super::{EngineError, Entry, Tree, table, to_internal};
+
+/// How much of a table `lsm-tree` buffers before it writes to the file.
+const BUFFER_BYTES: u64 = 64 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// The tables are short-lived, so they are not compressed. Every read checks all of them, so their
+    /// filters are more exact.
+    Flush,
+    /// The tables are compressed. Otherwise they could take hundreds of times the space of their inputs.
+    Merge,
+}
+
+/// Tables that are not in the tree's list yet. Dropping this deletes them, since the disk may be full.
+pub struct NewTables<'a> {
+    tree: &'a Tree,
+    purpose: Purpose,
+    table_bytes: u64,
+    pacer: Pacer,
+    /// The files that were created, including an unfinished one.
+    files: Vec<PathBuf>,
+}
+
+impl<'a> NewTables<'a> {
+    pub fn new(tree: &'a Tree, purpose: Purpose, table_bytes: u64) -> Result<Self, EngineError> {
+        tree.settle_list()?;
+        Ok(Self { tree, purpose, table_bytes, pacer: Pacer::new(&tree.caches.slack), files: Vec::new() })
+    }
+
+    /// Durably writes `entries`, which must be sorted by key and have each key once.
+    pub fn write(
+        &mut self,
+        entries: impl Iterator<Item = Result<Entry, EngineError>>,
+    ) -> Result<Vec<Table>, EngineError> {
+        let mut entries = entries.peekable();
+        let mut tables = Vec::new();
+        while entries.peek().is_some() {
+            tables.push(self.write_table(&mut entries)?);
+        }
+        Ok(tables)
+    }
+
+    /// Durably applies `change`, which must add all written tables, to the tree's list.
+    pub fn install<T>(mut self, change: impl FnOnce(&mut Runs) -> T) -> Result<T, EngineError> {
+        self.tree.change_list(&mut self.files, change)
+    }
+
+    /// Writes entries until the table is full. There must be at least one.
+    fn write_table(
+        &mut self,
+        entries: &mut impl Iterator<Item = Result<Entry, EngineError>>,
+    ) -> Result<Table, EngineError> {
+        let number = self.tree.table_numbers.next();
+        let path = table::path(&self.tree.path, number);
+        self.files.push(path.clone());
+        let mut writer = self.purpose.writer(&path, number)?;
+        let file = File::open(&path)?;
+        let mut entry_bytes = 0;
+        let mut index_bytes = 0;
+        // What compression had saved when the file was last measured.
+        let mut saved_bytes = 0;
+        for entry in entries {
+            let version = to_internal(entry?);
+            let key_bytes = version.key.user_key.len();
+            let value_bytes = version.value.len();
+            self.pacer.before_entry(key_bytes + value_bytes, &file)?;
+            writer.write(version)?;
+            entry_bytes += (key_bytes + value_bytes) as u64;
+            index_bytes += table::index_bytes(key_bytes, value_bytes) as u64;
+            if entry_bytes - saved_bytes + index_bytes >= self.table_bytes {
+                saved_bytes = entry_bytes.saturating_sub(file.metadata()?.len() + BUFFER_BYTES);
+                if entry_bytes - saved_bytes + index_bytes >= self.table_bytes {
+                    break;
+                }
+            }
+        }
+        let (_, checksum) = writer.finish()?.expect("the table has an entry");
+        let cache = self.tree.caches.cache.clone();
+        let descriptors = Some(self.tree.caches.files.clone());
+        Ok(Table::recover(path, checksum, 0, self.tree.id, cache, descriptors, false, false)?)
+    }
+}
+
+impl Drop for NewTables<'_> {
+    fn drop(&mut self) {
+        // Opening the tree deletes what is left.
+        self.files.iter().for_each(|file| drop(fs::remove_file(file)));
+    }
+}
+
+impl Purpose {
+    /// Creates a table whose index and filter are divided into small blocks. The cache rejects large ones,
+    /// and every lookup would reread them.
+    fn writer(self, path: &Path, number: u64) -> lsm_tree::Result<Writer> {
+        let writer =
+            Writer::new(path.to_owned(), number, 0)?.use_partitioned_index().use_partitioned_filter();
+        Ok(match self {
+            Self::Flush => writer
+                .use_data_block_restart_interval(10)
+                .use_bloom_policy(BloomConstructionPolicy::FalsePositiveRate(0.0001)),
+            Self::Merge => writer
+                .use_data_block_compression(CompressionType::Lz4)
+                .use_bloom_policy(BloomConstructionPolicy::BitsPerKey(10.0)),
+        })
+    }
+}
