@@ -44,6 +44,22 @@ fn a_mutant_gets_no_fault_that_its_cluster_cannot_undo() {
 }
 
 #[test]
+fn a_mutant_with_data_types_keeps_siblings() {
+    let base = Scenario { fault: Vec::new(), nemesis: None, ..swarm::data_types(3) };
+    let one_value = Fault::SetBucketProps {
+        at: Span::from_ms(1),
+        node: 1,
+        bucket: 0,
+        n_val: None,
+        node_confirms: None,
+        allow_mult: Some(false),
+        last_write_wins: None,
+    };
+    let donor = Scenario { fault: vec![one_value], ..base.clone() };
+    assert_eq!(mutate(&base, &donor, &mut Streams::new(1).stream(Component::Mutation)).fault, []);
+}
+
+#[test]
 fn a_corpus_rewards_states_of_the_protocol_and_mutates_settings_and_workload() {
     let text = "name = 'crashes'\nabout = ''\nduration = '1s'\nsettle = '60s'\ncluster = { nodes = 4, partitions = 8 }
         workload.registers = { keys = 4, clients = 1, rate = 20 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::internal::{Fault, Scenario};
-use crate::scenario::Span;
+use crate::scenario::{KindSpec, Span};
 use crate::simulator::streams::Stream;
 
 const FAULTS_MAX: usize = 40;
@@ -110,8 +110,11 @@ fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
         if n_val.is_some() && !mutant.cluster.anti_entropy {
             return;
         }
-        // A bucket that shows only one value loses concurrent writes.
+        // A bucket that shows only one value loses concurrent writes, and rejects updates of data types.
         if allow_mult == Some(false) || last_write_wins == Some(true) {
+            if matches!(mutant.workload.kind, KindSpec::DataTypes { .. }) {
+                return;
+            }
             mutant.expect.lost_writes_max = Some(u64::from(u32::MAX));
         }
     }
