@@ -34,8 +34,9 @@ pub enum Watermark {
     Reaping,
     /// The highest fence under which tombstones got retention timestamps.
     Stamping,
-    /// The value that `Reaping` had before a restore from backups.
-    RestoredReaping,
+    /// Like `Reaping`, but the members need not have saved that fence: the reaping came before a restore from
+    /// backups, or its node knew no other member.
+    UnsharedReaping,
     /// The highest epoch of a ring that was restored from a backup.
     RestoredEpoch,
     /// The lowest fence of a valid retention timestamp.
@@ -44,13 +45,13 @@ pub enum Watermark {
 
 impl Watermark {
     const ALL: [Self; 5] =
-        [Self::Reaping, Self::Stamping, Self::RestoredReaping, Self::RestoredEpoch, Self::ValidStamps];
+        [Self::Reaping, Self::Stamping, Self::UnsharedReaping, Self::RestoredEpoch, Self::ValidStamps];
 
     fn name(self) -> &'static [u8] {
         match self {
             Self::Reaping => b"cluster-reaping",
             Self::Stamping => b"cluster-stamping",
-            Self::RestoredReaping => b"cluster-restored-reaping",
+            Self::UnsharedReaping => b"cluster-restored-reaping",
             Self::RestoredEpoch => b"cluster-restored-epoch",
             Self::ValidStamps => b"cluster-kept-copies",
         }

@@ -241,7 +241,7 @@ impl Gossip {
 
     /// Records that tombstones are about to be reaped under `fence`, and notifies their `homes`.
     pub fn announce_reaping(&mut self, cx: &mut Cx, fence: u64, homes: BTreeSet<NodeId>) {
-        if fence > cx.env.cluster.reaping_fence() {
+        if !cx.env.cluster.has_recorded_reaping(fence) {
             self.change(cx, |cluster| cluster.record_reaping(fence));
             let me = cx.me();
             homes.into_iter().filter(|home| *home != me).for_each(|home| send_state(cx, home));

@@ -11,25 +11,47 @@ use crate::ring::RingEpoch;
 impl Cluster {
     /// Returns the highest [fence](Self::fence) under which a tombstone has been reaped.
     pub(crate) fn reaping_fence(&self) -> u64 {
+        self.shared_reaping_fence().max(self.watermark(Watermark::UnsharedReaping))
+    }
+
+    /// Like [`reaping_fence`](Self::reaping_fence), but only for reapings that all members have agreed to.
+    pub(crate) fn shared_reaping_fence(&self) -> u64 {
         self.watermark(Watermark::Reaping)
     }
 
+    /// Returns whether [`record_reaping`](Self::record_reaping) would change nothing.
+    pub(super) fn has_recorded_reaping(&self, fence: u64) -> bool {
+        self.watermark(self.reaping_watermark()) >= fence
+    }
+
     pub(super) fn record_reaping(&mut self, fence: u64) {
-        self.raise_watermark(Watermark::Reaping, fence);
+        self.raise_watermark(self.reaping_watermark(), fence);
+    }
+
+    fn reaping_watermark(&self) -> Watermark {
+        if self.are_fences_shared() { Watermark::Reaping } else { Watermark::UnsharedReaping }
+    }
+
+    /// A sole member may be running on a snapshot from before the others joined. If it claimed that all had
+    /// saved its fences, they would take their own disks for stale.
+    fn are_fences_shared(&self) -> bool {
+        self.active().nth(1).is_some()
     }
 
     /// Returns a fence that every member has saved, so that a disk with a lower one is stale.
     pub(crate) fn fence_saved_by_all(&self) -> u64 {
-        self.reaping_fence().max(self.watermark(Watermark::Stamping))
+        self.shared_reaping_fence().max(self.watermark(Watermark::Stamping))
     }
 
     pub(crate) fn record_stamping(&mut self, fence: u64) {
-        self.raise_watermark(Watermark::Stamping, fence);
+        if self.are_fences_shared() {
+            self.raise_watermark(Watermark::Stamping, fence);
+        }
     }
 
     /// Returns whether a disk with `fence` may contain a value whose tombstone was reaped.
     pub(crate) fn has_reaped_since(&self, fence: u64) -> bool {
-        self.reaping_fence().max(self.watermark(Watermark::RestoredReaping)) >= fence.max(1)
+        self.reaping_fence() >= fence.max(1)
     }
 
     /// Returns the highest epoch of a ring that was restored from a backup, or 0 if that was only the first
@@ -44,9 +66,10 @@ impl Cluster {
             self.raise_watermark(Watermark::RestoredEpoch, self.ring.epoch().0);
         }
         if let Some(fence) = self.take_watermark(Watermark::Reaping) {
-            self.raise_watermark(Watermark::RestoredReaping, fence);
+            self.raise_watermark(Watermark::UnsharedReaping, fence);
         }
-        if self.take_watermark(Watermark::Stamping).is_some() {
+        // A sole member does not record its retention timestamps, but it raises the fence for them.
+        if self.take_watermark(Watermark::Stamping).is_some() || self.fence > 0 {
             self.void_stamps();
         }
     }
