@@ -94,6 +94,8 @@ pub(crate) struct Startup {
     /// Where a disk that was kept had diverged from its original. The merged cluster state no longer shows
     /// that.
     kept_fork: Option<Fork>,
+    /// The peers whose cluster states have shown that a stale disk is safe to keep.
+    kept_after_hearing: BTreeSet<NodeId>,
     unreplicated: UnreplicatedWrites,
 
     /// This boot, as the other members know it.
@@ -136,6 +138,7 @@ impl Startup {
             stale: StaleDisk::default(),
             rejected_by: None,
             kept_fork: None,
+            kept_after_hearing: BTreeSet::new(),
             unreplicated,
             boot: LastBoot::new(number, boot.life()),
             confirmed_by: BTreeSet::new(),
@@ -217,6 +220,7 @@ impl Startup {
         self.stage = Stage::Stale;
         self.stale.seen_boot = seen_boot;
         self.is_known_to_majority = false;
+        self.kept_after_hearing.clear();
         self.unreplicated.on_stale_disk();
         // Peers that have already answered may have become stale too.
         self.survey = Survey::new(now);
@@ -228,6 +232,9 @@ impl Startup {
         let latest = Arc::clone(self.latest_cluster(env));
         self.kept_fork = self.fork(env);
         self.data = if verdict == Verdict::Keep { LocalData::Kept } else { LocalData::KeptDespiteRisk };
+        if verdict == Verdict::Keep {
+            self.kept_after_hearing = self.stale.peers_fences.keys().copied().collect();
+        }
         self.stage = Stage::Checking;
         self.survey = Survey::new(now);
         self.stale = StaleDisk::default();

@@ -45,7 +45,7 @@ pub(super) struct StaleDisk {
     /// When the other members turned out to need this disk.
     needed_since: Option<Instant>,
     /// The fence of each peer that has sent its cluster state.
-    peers_fences: BTreeMap<NodeId, u64>,
+    pub peers_fences: BTreeMap<NodeId, u64>,
     /// The highest fence that all members have saved, according to the peers alone.
     peers_saved_fence: u64,
     /// The peers' cluster states, merged with this node's.
@@ -222,7 +222,10 @@ impl Startup {
     /// members were silent may be stale without knowing it, so it first compares states with each that turns
     /// up.
     pub fn is_compared_with(&self, env: &Env, peer: NodeId) -> bool {
-        self.is_known_to_majority || env.boot.cluster.is_none() || self.survey.compared_with.contains(&peer)
+        self.is_known_to_majority
+            || env.boot.cluster.is_none()
+            || self.survey.compared_with.contains(&peer)
+            || self.kept_after_hearing.contains(&peer)
     }
 
     /// Returns whether a majority of the current members knows this boot.
