@@ -11,12 +11,7 @@ use crate::ring::RingEpoch;
 impl Cluster {
     /// Returns the highest [fence](Self::fence) under which a tombstone has been reaped.
     pub(crate) fn reaping_fence(&self) -> u64 {
-        self.shared_reaping_fence().max(self.watermark(Watermark::UnsharedReaping))
-    }
-
-    /// Like [`reaping_fence`](Self::reaping_fence), but only for reapings that all members have agreed to.
-    pub(crate) fn shared_reaping_fence(&self) -> u64 {
-        self.watermark(Watermark::Reaping)
+        self.watermark(Watermark::Reaping).max(self.watermark(Watermark::UnsharedReaping))
     }
 
     /// Returns whether [`record_reaping`](Self::record_reaping) would change nothing.
@@ -40,7 +35,7 @@ impl Cluster {
 
     /// Returns a fence that every member has saved, so that a disk with a lower one is stale.
     pub(crate) fn fence_saved_by_all(&self) -> u64 {
-        self.shared_reaping_fence().max(self.watermark(Watermark::Stamping))
+        self.watermark(Watermark::Reaping).max(self.watermark(Watermark::Stamping))
     }
 
     pub(crate) fn record_stamping(&mut self, fence: u64) {

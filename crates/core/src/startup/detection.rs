@@ -73,7 +73,7 @@ impl Startup {
             && env.config.flaw != Some(Flaw::CopyTakenForLatest);
         let has_forgotten = match self.data {
             LocalData::KeptDespiteRisk => false,
-            LocalData::Kept => has_missed(theirs.shared_reaping_fence()),
+            LocalData::Kept => has_missed(theirs.reaping_fence()),
             _ => has_missed(theirs.fence_saved_by_all()) || own.progress.seen > saved_ring,
         };
         is_noticed && !env.cluster.is_gone(env.config.node) && has_forgotten
