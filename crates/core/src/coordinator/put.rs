@@ -175,6 +175,10 @@ impl Puts {
         let later_context = if cx.has(Flaw::ContextOfLaterWrites) { self.latest_context(op) } else { None };
         let Some(put) = self.running.get_mut(&op) else { return };
         if put.is_met() && !put.callers.is_empty() {
+            if put.adopt_higher_n(cx) {
+                self.restart(cx, op, &[]);
+                return;
+            }
             // Two cases wait although W is met. A write that only this node has waits until the note made in
             // `start` is on disk. A delete waits for replicas that were promised to miss no
             // deletes for a while (a lease).

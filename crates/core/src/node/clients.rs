@@ -45,7 +45,7 @@ impl Machines {
         }
         let caller = Caller::Client(call);
         let props = cx.effective_props(&key);
-        let (write, options) = match op {
+        let (write, mut options) = match op {
             ClientOp::Get(options) => {
                 let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
                 self.gets.admit(cx, &key, needs.needs)?;
@@ -76,16 +76,14 @@ impl Machines {
             ClientOp::Merge { siblings, options } => {
                 let import =
                     PutRequest::of_import(cx, request, key, Needs::of_write(&options, &props)?, expires_at);
-                return self.puts.merge(cx, caller, import, siblings);
+                return self.puts.merge(cx, caller, import.with_options(cx, options), siblings);
             }
         };
         let needs = Needs::of_write(&options, &props)?;
-        let put = PutRequest {
-            cluster_n: Some(cx.n()),
-            ..PutRequest::new(key, Arc::new(write), needs, expires_at)
-        };
+        let condition = options.condition.take();
+        let put = PutRequest::new(key, Arc::new(write), needs, expires_at).with_options(cx, options);
         check_data_type(cx, &put)?;
-        if let Some(condition) = options.condition.filter(|_| !self.puts.knows(&put)) {
+        if let Some(condition) = condition.filter(|_| !self.puts.knows(&put)) {
             let waiting = ConditionalPut::new(caller, ReadPurpose::Condition(condition), put);
             return self.read_for_put(cx, waiting, expires_at);
         }

@@ -92,6 +92,6 @@ impl Machines {
     fn has_put_of_other_n(&self, cx: &Cx) -> bool {
         let mut puts =
             self.puts.unanswered().chain(self.forwards.requests()).chain(self.gets.conditional_puts());
-        puts.any(|put| put.cluster_n.is_some_and(|n| n != cx.n()))
+        puts.any(|put| put.quorum_source.as_ref().is_some_and(|source| source.cluster_n != cx.n()))
     }
 }

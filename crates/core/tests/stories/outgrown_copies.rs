@@ -177,3 +177,23 @@ fn writes_survive_that_a_stale_copy_and_a_former_member_have_acknowledged_togeth
         Story { founders: 2, n: 2, returning, leaving: Some(2), ..LONE }.check();
     }
 }
+
+#[test]
+fn a_put_that_began_on_a_lone_copy_succeeds_with_the_quorum_of_the_higher_n() {
+    let mut cluster = TestCluster::with_n(1, 1);
+    cluster.advance(LONG);
+    let copy = cluster.copy_disk(1);
+    LONE.grow(&mut cluster);
+    cluster.cut.extend(2..=4);
+    cluster.restart_all(vec![copy]);
+    cluster.advance(LONG);
+
+    cluster.unsynced.insert(1, Vec::new());
+    cluster.timeout = Some(2 * LONG);
+    let call = cluster.ask_key(1, key("new"), put(Quorum::Default));
+    cluster.cut.clear();
+    cluster.advance(LONG);
+    assert_eq!(cluster.status(1).cluster().homes_per_get(), 3);
+    cluster.sync(1);
+    assert_eq!(cluster.reply(call).unwrap().as_ref().map(|answer| answer.by.len()), Ok(2));
+}

@@ -25,7 +25,7 @@ impl PutRequest {
             written_at: cx.now.wall,
             expiry: Expiry::NEVER,
         };
-        Self { cluster_n: Some(cx.n()), ..Self::new(key, Arc::new(write), needs, expires_at) }
+        Self::new(key, Arc::new(write), needs, expires_at)
     }
 }
 

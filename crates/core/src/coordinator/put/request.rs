@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-use crate::boundary::{Answer, ClientError, QuorumKind};
+use crate::boundary::{Answer, ClientError, QuorumKind, WriteOptions};
 use crate::compat::context_time::ExpiryCutoff;
 use crate::coordinator::quorum::Needs;
 use crate::cx::Cx;
@@ -21,9 +21,8 @@ pub(crate) struct PutRequest {
     pub key: Key,
     pub write: Arc<Write>,
     pub needs: Needs,
-    /// The cluster's N when `needs` was computed. `None` except on the node that received the client's
-    /// request.
-    pub cluster_n: Option<u8>,
+    /// `None` except on the node that received the client's request.
+    pub quorum_source: Option<QuorumSource>,
     pub expires_at: Instant,
     /// Whether another node may have applied the put, such as one on an earlier release that did not answer
     /// an offer (a request to coordinate it).
@@ -38,13 +37,20 @@ pub(crate) struct PutRequest {
     pub is_last_resort: bool,
 }
 
+/// What the quorum of a put was computed from.
+#[derive(Clone, Debug)]
+pub(crate) struct QuorumSource {
+    pub cluster_n: u8,
+    options: WriteOptions,
+}
+
 impl PutRequest {
     pub fn new(key: Key, write: Arc<Write>, needs: Needs, expires_at: Instant) -> Self {
         Self {
             key,
             write,
             needs,
-            cluster_n: None,
+            quorum_source: None,
             expires_at,
             may_be_applied: false,
             has_read: false,
@@ -58,17 +64,31 @@ impl PutRequest {
         ClientError::Timeout { needed: self.needs.total, got: 0 }
     }
 
-    /// Returns `answer`, or a timeout if N has been raised since the quorum was computed, and the write has
-    /// too few copies for the new N.
+    /// Records that `needs` follows from a client's `options`.
+    pub fn with_options(self, cx: &Cx, options: WriteOptions) -> Self {
+        Self { quorum_source: Some(QuorumSource { cluster_n: cx.n(), options }), ..self }
+    }
+
+    /// Computes the quorum again if N has been raised since. Returns `true` if it has been.
     ///
     /// The cluster waits for running puts before it raises N, but not for those of a node that later starts
     /// on a stale disk, such as a restored snapshot.
-    pub fn acknowledgement(&self, cx: &Cx, answer: Answer) -> Result<Answer, ClientError> {
-        let n = cx.props_of_get(&self.key).n;
-        let raise = self.cluster_n.map_or(0, |old| n.saturating_sub(old));
-        let needed = self.needs.total.saturating_add(raise);
+    pub fn adopt_higher_n(&mut self, cx: &Cx) -> bool {
+        let is_outdated = |source: &&mut QuorumSource| source.cluster_n < cx.env.cluster.homes_per_get();
+        let Some(source) = self.quorum_source.as_mut().filter(is_outdated) else { return false };
+        source.cluster_n = cx.n();
+        // The options can only have become invalid if the bucket has fewer homes than before.
+        self.needs = Needs::of_write(&source.options, &cx.effective_props(&self.key)).unwrap_or(self.needs);
+        true
+    }
+
+    /// Returns the `answer` of another coordinator, or a timeout if it has too few copies for a higher N.
+    pub fn acknowledgement(mut self, cx: &Cx, answer: Answer) -> Result<Answer, ClientError> {
         let got = u8::try_from(answer.by.len()).unwrap_or(u8::MAX);
-        if raise > 0 && got < needed { Err(ClientError::Timeout { needed, got }) } else { Ok(answer) }
+        if self.adopt_higher_n(cx) && got < self.needs.total {
+            return Err(ClientError::Timeout { needed: self.needs.total, got });
+        }
+        Ok(answer)
     }
 
     /// Returns `error`, or a timeout if `error` would wrongly tell the client that the write was not applied.

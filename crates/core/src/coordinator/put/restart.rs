@@ -66,3 +66,21 @@ impl Puts {
         self.insert(op, put);
     }
 }
+
+impl Put {
+    /// Returns `true` if the put and its callers now need the quorum of a [higher
+    /// N](PutRequest::adopt_higher_n). The put must then be restarted.
+    pub(super) fn adopt_higher_n(&mut self, cx: &Cx) -> bool {
+        let old = self.request.needs;
+        if !self.request.adopt_higher_n(cx) {
+            return false;
+        }
+        let new = self.request.needs;
+        for waiting in &mut self.callers {
+            if waiting.needs == old || new.implies(waiting.needs) {
+                waiting.needs = new;
+            }
+        }
+        true
+    }
+}

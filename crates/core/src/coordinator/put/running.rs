@@ -184,7 +184,7 @@ impl Put {
     /// Acknowledges the write. Callers that need a stronger quorum keep waiting.
     pub fn acknowledge(&mut self, cx: &mut Cx, answer: &Answer) {
         for waiting in self.callers.extract_if(.., |waiting| self.request.needs.implies(waiting.needs)) {
-            answer_caller(cx, waiting.caller, self.request.acknowledgement(cx, answer.clone()));
+            answer_caller(cx, waiting.caller, Ok(answer.clone()));
         }
     }
 
