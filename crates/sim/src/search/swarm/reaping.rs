@@ -18,7 +18,8 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     keys.reap_waiting_drops_max = pick(stream, &[None, Some(1), Some(8)]);
     // Each candidate waits several times for `reap_after`, and the run must end in time.
     if scenario.cluster.reap_after <= Span::from_ms(300) {
-        keys.reap_candidates_max = pick(stream, &[None, Some(4), Some(16)]);
+        let candidates = pick(stream, &[None, Some(4), Some(16)]);
+        keys.reap_candidates_max = candidates.map(|count| count.max(scenario.workload.keys / 40));
     }
 }
 
