@@ -8,7 +8,6 @@ use super::{RETRY_PAUSE, State};
 use crate::database::compaction::Schedule;
 use crate::database::lsm::{Merge, Tree};
 use crate::database::{DatabaseState, EngineError};
-use crate::disk_space::AllowedUpdates;
 use crate::sync::lock;
 
 /// How often the merge thread checks whether a compaction is due.
@@ -18,8 +17,8 @@ impl DatabaseState {
     fn is_compaction_due(&self, schedule: &mut Schedule, now: Instant) -> bool {
         let has_rejected = std::mem::take(&mut lock(&self.tasks.state).has_rejected);
         let freed_bytes = self.removals.freed_bytes.load(Ordering::Relaxed);
-        let is_full = has_rejected
-            || self.disk_space.allowed_updates(self.pending_bytes()) < AllowedUpdates::Everything;
+        let is_full =
+            has_rejected || !self.disk_space.has_free(self.disk_space.reserve() / 2 + self.pending_bytes());
         schedule.is_due(now, freed_bytes, self.store_bytes())
             || (is_full && self.may_free_some_space())
             || (self.is_room_scarce() && self.may_free_much_space())
