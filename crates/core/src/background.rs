@@ -46,7 +46,7 @@ use self::latencies::Latencies;
 use self::token_bucket::TokenBucket;
 
 pub(crate) use self::controller::{LatencySummary, Limits};
-pub(crate) use self::pause::LastStep;
+pub(crate) use self::pause::{LastStep, RejectionPause};
 
 const DECISIONS_PER_WINDOW: u32 = 60;
 /// A record counts once more for every full multiple of this size.

@@ -27,7 +27,7 @@ use alloc::vec::Vec;
 
 use super::schedule::{Purpose, Schedule};
 use super::tree::{Leaf, TreeHash, TreeNode};
-use crate::background::{Admission, LastStep};
+use crate::background::{Admission, LastStep, RejectionPause};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
@@ -64,6 +64,7 @@ pub(crate) struct Exchanges {
     pub schedule: Schedule,
     running: Option<Exchange>,
     timer: Option<Instant>,
+    pause: RejectionPause,
     /// The number of keys in the last repair step, and the total size of their values.
     last_repair: (usize, u64),
     /// The number of consecutive exchanges, per partition and peer, whose repair step timed out without
@@ -123,6 +124,11 @@ struct Repairs {
     local_reads: BTreeSet<Key>,
     /// The number of states from the peer that are not durable on this node yet.
     merges_in_flight: usize,
+    /// Whether this node's store has rejected a state of the current step.
+    is_step_rejected: bool,
+    /// Whether the peer's store has failed to write a state. The rest of the exchange sends it no values.
+    /// A pause would instead hold up the exchanges with healthy peers.
+    has_peer_failed: bool,
 }
 
 impl Repairs {
@@ -285,6 +291,7 @@ impl Exchanges {
         exchange.repairs.local_reads.remove(&key);
         if let Ok(siblings) = result
             && !siblings.is_empty()
+            && !(exchange.repairs.has_peer_failed && siblings.is_found())
         {
             let bytes = siblings.value_bytes();
             cx.background_bytes(bytes);
@@ -321,15 +328,17 @@ impl Exchanges {
         let Some(exchange) = self.exchange(op) else { return };
         exchange.repairs.merges_in_flight -= 1;
         exchange.is_incomplete |= result.is_err();
+        exchange.repairs.is_step_rejected |= result.is_err() && !exchange.has_awaited_sync;
         let is_fetched_record = exchange.purpose != Purpose::Compare && !exchange.has_awaited_sync;
         self.records_fetched += u64::from(is_fetched_record && result.is_ok());
         self.continue_if_repaired(cx);
     }
 
-    pub fn on_write_reply(&mut self, cx: &mut Cx, op: OpId) {
+    pub fn on_write_reply(&mut self, cx: &mut Cx, op: OpId, result: Result<(), ReplicaError>) {
         if let Some(exchange) = &mut self.running
             && exchange.repairs.writes.remove(&op).is_some()
         {
+            exchange.repairs.has_peer_failed |= result == Err(ReplicaError::Storage(StorageError::Failed));
             self.await_peer(cx);
             self.continue_if_repaired(cx);
         }
@@ -369,6 +378,7 @@ impl Exchanges {
         }
         let batch_max = u32::try_from(batch_max).unwrap_or(u32::MAX);
         let Admission { records, at } = cx.background_step(batch_max, &mut exchange.last_step);
+        let at = at.max(self.pause.until);
         if at <= cx.time() {
             return self.run_step(cx, step, records as usize);
         }
@@ -405,8 +415,11 @@ impl Exchanges {
     }
 
     fn continue_if_repaired(&mut self, cx: &mut Cx) {
-        let Some(exchange) = &self.running else { return };
+        let Some(exchange) = &mut self.running else { return };
         if exchange.repairs.is_idle() && exchange.throttled.is_none() {
+            if core::mem::take(&mut exchange.repairs.is_step_rejected) {
+                self.pause.extend(cx.time(), self.last_repair.1);
+            }
             let step = if exchange.repairs.keys_left.is_empty() { Step::List } else { Step::Repair };
             self.start_step(cx, step);
         }

@@ -30,6 +30,23 @@ impl LastStep {
     }
 }
 
+/// Slows down a transfer whose values a store rejects. A disk can be full for days, and the same values would
+/// otherwise be sent again and again at full speed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RejectionPause {
+    pub until: Instant,
+}
+
+impl RejectionPause {
+    /// The longest that a transfer waits after the store has recovered.
+    const MAX: Duration = Duration::from_secs(4);
+
+    /// Extends the pause by a second for each rejected megabyte.
+    pub fn extend(&mut self, now: Instant, bytes: u64) {
+        self.until = (self.until.max(now) + Duration::from_micros(bytes)).min(now + Self::MAX);
+    }
+}
+
 #[cfg(test)]
 mod tests {
 

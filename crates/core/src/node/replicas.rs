@@ -105,7 +105,7 @@ impl Machines {
         match cx.env.peer_requests.on_reply(op) {
             Some(Requester::Puts) => self.puts.on_write_reply(cx, from, op, result),
             Some(Requester::Hints(home)) => self.hints.on_write_reply(cx, home, op, result),
-            Some(Requester::Exchanges) => self.exchanges.on_write_reply(cx, op),
+            Some(Requester::Exchanges) => self.exchanges.on_write_reply(cx, op, result),
             Some(Requester::Handoff) => self.handoff.on_write_reply(cx, from, op, result),
             Some(Requester::Rescue) if result.is_ok() => self.on_write_rescued(cx, op),
             _ => {}

@@ -20,7 +20,7 @@ mod tests;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::background::{Admission, LastStep};
+use crate::background::{Admission, LastStep, RejectionPause};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
@@ -43,6 +43,7 @@ pub(crate) struct OwnershipHandoff {
     unchecked: BTreeSet<Partition>,
     pass: Option<Pass>,
     timer: Option<Instant>,
+    pause: RejectionPause,
     /// The number of records handed off since this node started.
     pub records_given: u64,
 }
@@ -189,6 +190,7 @@ impl OwnershipHandoff {
         let Some(pass) = &mut self.pass else { return };
         let Admission { records: limit, at } =
             cx.background_step(cx.env.config.handoff_batch_max, &mut pass.last_step);
+        let at = at.max(self.pause.until);
         if at <= cx.time() {
             return self.scan(cx, after, limit);
         }
@@ -264,7 +266,12 @@ impl OwnershipHandoff {
                 pass.requests.insert(op, (key.clone(), home));
                 cx.send_repair(home, op, key, siblings);
             }
-            Err(_) => pass.is_incomplete = true,
+            Err(error) => {
+                if let ReplicaError::Storage(_) = error {
+                    self.pause.extend(cx.time(), transfer.siblings.value_bytes());
+                }
+                pass.is_incomplete = true;
+            }
         }
         self.finish_page_if_done(cx);
     }

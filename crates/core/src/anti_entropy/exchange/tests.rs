@@ -170,3 +170,45 @@ fn a_repair_without_progress_doubles_the_next_timeout() {
     }
     assert_eq!(timeouts_taken, [1, 2, 4]);
 }
+
+/// Starts an exchange in which two keys differ. Its first step repairs one.
+fn repairing_node() -> (TestNode, Exchanges) {
+    let mut node = TestNode::with(|config| config.background_latency_target = None);
+    let mut exchanges = Exchanges::default();
+    node.run(|cx| exchanges.on_ring_changed(cx));
+    assert_eq!(node.take_timer(), Timer::AntiEntropy);
+    node.run(|cx| exchanges.on_timer(cx));
+    let leaves = next_list(&mut node, &mut exchanges);
+    answer_list(&mut node, &mut exchanges, leaves, 2);
+    (node, exchanges)
+}
+
+/// Answers both reads of a step with one key.
+fn answer_reads(node: &mut TestNode, exchanges: &mut Exchanges, own: Siblings, theirs: Siblings) {
+    let (exchange, _) = running(exchanges);
+    let read = node.take_sent().iter().find_map(read_op).expect("a read");
+    let Some(StorageOp::Read { key }) = node.take_storage_ops().pop() else { panic!("no local read") };
+    node.run(|cx| exchanges.on_local_read(cx, exchange, key, Ok(own)));
+    node.run(|cx| exchanges.on_read_reply(cx, read, Ok(theirs)));
+}
+
+#[test]
+fn a_node_pauses_after_its_store_has_rejected_fetched_values() {
+    let (mut node, mut exchanges) = repairing_node();
+    answer_reads(&mut node, &mut exchanges, Siblings::default(), siblings(2_000_000));
+    let (exchange, _) = running(&exchanges);
+    node.run(|cx| exchanges.on_merged(cx, exchange, Err(StorageError::Failed)));
+    assert_eq!((node.take_sent().len(), node.next_timer()), (0, Some(Duration::from_secs(2))));
+}
+
+#[test]
+fn a_peer_whose_store_has_failed_gets_no_more_values_in_that_exchange() {
+    for (result, later_writes) in [(Ok(()), 1), (Err(ReplicaError::Storage(StorageError::Failed)), 0)] {
+        let (mut node, mut exchanges) = repairing_node();
+        answer_reads(&mut node, &mut exchanges, siblings(10), Siblings::default());
+        let (_, write) = node.take_ops()[0];
+        node.run(|cx| exchanges.on_write_reply(cx, write, result));
+        answer_reads(&mut node, &mut exchanges, siblings(10), Siblings::default());
+        assert_eq!(node.take_sent().len(), later_writes);
+    }
+}

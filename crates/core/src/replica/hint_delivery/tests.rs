@@ -565,3 +565,20 @@ fn a_hint_that_moves_to_a_home_with_a_hint_is_counted_once() {
         node.env.hint_totals.totals().into_iter().map(|(home, total)| (home.0, total.keys)).collect();
     assert_eq!(counted, [(3, 1), (4, 1)]);
 }
+
+#[test]
+fn the_next_page_waits_in_proportion_to_what_the_home_could_not_store() {
+    for (bytes, pause_ms) in [(500_000, 500), (9_000_000, 4_000)] {
+        let mut node = TestNode::with(|config| {
+            config.hint_batch_max = 1;
+            config.background_latency_target = None;
+        });
+        let mut hints = HintDelivery::default();
+        let hinted = [(node.keys([2, 3, 4], 1).remove(0), state(1, data(bytes)))];
+        store_hints(&mut node, &mut hints, &hinted);
+        begin_pass(&mut node, &mut hints);
+        let ops = send_page(&mut node, &mut hints, &hinted);
+        reply(&mut node, &mut hints, ops[0], Err(ReplicaError::Storage(StorageError::Failed)));
+        assert_eq!((take_scan(&mut node), node.next_timer()), (None, Some(Duration::from_millis(pause_ms))));
+    }
+}
