@@ -7,7 +7,7 @@ use cartwheel_node::{DiskReport, Report, RoundReport, Rounds};
 use indicatif::{HumanBytes, ProgressBar};
 
 use crate::common::client::Client;
-use crate::common::output::{counted, print_result, progress_bar};
+use crate::common::output::{counted, print_progress, print_result, progress_bar};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Generous, because a node that finds damage reopens its store and does not respond in the meantime.
@@ -60,13 +60,21 @@ async fn run(
     })?;
     let mut opening = (about.store, about.boot);
     let mut heard_at = Instant::now();
+    let mut is_silence_reported = false;
     let mut round = begin().await?;
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let (about, disk) = match status(client).await {
             Ok(Report { about, disk, .. }) => (about, disk.unwrap_or_default()),
             Err(error) if heard_at.elapsed() > SILENCE_MAX => return Err(error),
-            Err(_) => {
+            Err(error) => {
+                if bar.is_hidden() && !std::mem::replace(&mut is_silence_reported, true) {
+                    print_progress(&error);
+                    print_progress(&format!(
+                        "waiting up to {} minutes for the node, which may be repairing its store",
+                        SILENCE_MAX.as_secs() / 60
+                    ));
+                }
                 bar.set_message("the node is not responding; it may be repairing its store");
                 continue;
             }
