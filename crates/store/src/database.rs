@@ -35,7 +35,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 
 use cartwheel_journal::Journal;
 
-use self::background::{BackgroundThreads, Limits, Tasks};
+use self::background::{BackgroundThreads, TABLE_BYTES, Tasks};
 pub use self::batch::{Batch, BatchWriter, Change};
 pub use self::chain::StoredValue;
 pub use self::error::EngineError;
@@ -140,8 +140,7 @@ impl Builder {
         entries: impl Iterator<Item = Result<Entry<Slice>, EngineError>>,
     ) -> Result<(), EngineError> {
         let entries = entries.map(|entry| entry.map(|(key, sequence, value)| (key, sequence, Some(value))));
-        let limits = Limits::of_disk(DiskSpace::new(self.path.clone()).disk_bytes());
-        self.trees[keyspace as usize].load(limits.table_bytes, entries)
+        self.trees[keyspace as usize].load(TABLE_BYTES, entries)
     }
 
     /// Copies the removal log of the database at `from`, whose sequence numbers must have been preserved.
@@ -248,6 +247,7 @@ impl Database {
         let active = self.shared.active();
         let last_links = batch.link(|key, delta| active.read().links_for(key, delta))?;
         if !self.has_room_for(&batch) {
+            self.disk_space().note_rejection(batch.disk_bytes());
             self.shared.reclaim_space();
             return Err(EngineError::NoRoom);
         }

@@ -21,6 +21,8 @@ use crate::sync::lock;
 /// A check that finds this many bytes more than the store needs is cached for [`AMPLE_SPAN`].
 const AMPLE_BYTES: u64 = 1 << 30;
 const AMPLE_SPAN: Duration = Duration::from_millis(100);
+/// How long the size of a rejected batch counts as needed. This spans several health checks.
+const REJECTION_SPAN: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AllowedUpdates {
@@ -40,12 +42,20 @@ pub struct DiskSpace {
     disk_bytes: AtomicU64,
     /// When free space was last checked for an update, and how many bytes were free.
     last_check: Mutex<Option<(Instant, u64)>>,
+    /// When a large batch was last rejected, and the space that it needed.
+    last_rejection: Mutex<Option<(Instant, u64)>>,
 }
 
 impl DiskSpace {
     pub fn new(dir: PathBuf) -> Self {
         let disk_bytes = AtomicU64::new(measure(&dir).map_or(u64::MAX, |disk| disk.total));
-        Self { dir, reserve: AtomicU64::new(0), disk_bytes, last_check: Mutex::default() }
+        Self {
+            dir,
+            reserve: AtomicU64::new(0),
+            disk_bytes,
+            last_check: Mutex::default(),
+            last_rejection: Mutex::default(),
+        }
     }
 
     pub fn keep_free(&self, bytes: u64) {
@@ -71,6 +81,17 @@ impl DiskSpace {
     /// may have used that up since.
     pub fn is_exhausted(&self) -> bool {
         has_less_than(self.reserve() / 4, &self.dir)
+    }
+
+    pub fn note_rejection(&self, bytes: u64) {
+        *lock(&self.last_rejection) = Some((Instant::now(), bytes));
+    }
+
+    /// Returns the space that a recently rejected batch needed, or 0.
+    pub fn rejected_bytes(&self) -> u64 {
+        lock(&self.last_rejection)
+            .filter(|(at, _)| at.elapsed() < REJECTION_SPAN)
+            .map_or(0, |(_, bytes)| bytes)
     }
 
     pub fn free_bytes(&self) -> u64 {

@@ -11,6 +11,7 @@
 mod merges;
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -32,6 +33,7 @@ const RUNS_WITHOUT_PAUSE: usize = 10;
 const RUNS_MAX: usize = 64;
 /// The most memory, in bytes, that a generation may use while it cannot be frozen for lack of disk space.
 const MEMORY_MAX: u64 = 128 << 20;
+pub const TABLE_BYTES: RangeInclusive<u64> = 256 << 10..=64 << 20;
 const SMALL_DISK_BYTES: u64 = 16 << 30;
 /// The delay before a failed flush or merge is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -52,11 +54,11 @@ pub struct Limits {
 }
 
 impl Limits {
-    pub fn of_disk(disk_bytes: u64) -> Self {
+    fn of_disk(disk_bytes: u64) -> Self {
         Self {
             memory_bytes: (disk_bytes / 64).clamp(4 << 20, 48 << 20),
             journal_bytes: (disk_bytes / 16).clamp(16 << 20, 128 << 20),
-            table_bytes: (disk_bytes / 1024).clamp(256 << 10, 64 << 20),
+            table_bytes: (disk_bytes / 1024).clamp(*TABLE_BYTES.start(), *TABLE_BYTES.end()),
             // Every merge also rewrites older tables, so fewer merges write less in total, but keep old
             // values for longer.
             merged_flushes: if disk_bytes < SMALL_DISK_BYTES { 4 } else { 8 },

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::inspection::size_of_files;
-use super::lsm::{Merge, Tree};
+use super::lsm::{Merge, STEP_TABLES_MAX, Tree};
 use super::opening::removals_in_tables;
 use super::removals::Removal;
 use super::{DatabaseState, EngineError, Keyspace};
@@ -39,6 +39,10 @@ pub struct Schedule {
 impl Schedule {
     pub fn after_compaction(started: Instant) -> Self {
         Self { last_start: Some(started), ..Self::default() }
+    }
+
+    pub fn is_first(&self) -> bool {
+        self.last_start.is_none()
     }
 
     pub fn may_check(&self, now: Instant) -> bool {
@@ -119,9 +123,12 @@ impl DatabaseState {
             self.merge_between_others(tree, merge)?;
         }
         // Tables that no merge has written are not compressed, and those of format 1 can hold several versions
-        // of a key. That frees little, so it must not delay the next compaction of a full disk.
-        while !self.is_closing() && !self.is_room_scarce() {
-            let Some(merge) = tree.runs().rewrite_before(first_new_table) else { break };
+        // of a key. That frees little, so a full disk only divides the tables that are too large for it, such
+        // as those from a larger disk.
+        let oversized_bytes = STEP_TABLES_MAX / 2 * self.limits().table_bytes;
+        while !self.is_closing() {
+            let bytes_min = if self.is_room_scarce() { oversized_bytes } else { 0 };
+            let Some(merge) = tree.runs().rewrite_before(first_new_table, bytes_min) else { break };
             self.merge_between_others(tree, merge)?;
         }
         Ok(())

@@ -12,7 +12,7 @@ pub struct DiskUsage {
     /// The size of the disk. `free_bytes` is the free space on it that the store may use.
     pub disk_bytes: u64,
     pub free_bytes: u64,
-    /// The free space below which the store rejects writes.
+    /// The free space below which the store rejects writes, including large ones that it has just rejected.
     pub needed_bytes: u64,
     /// The size of the tables and the journal.
     pub store_bytes: u64,
@@ -43,7 +43,7 @@ impl Database {
         DiskUsage {
             disk_bytes: shared.disk_space.disk_bytes(),
             free_bytes,
-            needed_bytes: self.free_min() / 2,
+            needed_bytes: self.free_min() / 2 + shared.disk_space.rejected_bytes(),
             store_bytes,
             data_bytes: shared.store_bytes(),
             capacity_bytes: shared.capacity_bytes(store_bytes.saturating_add(free_bytes)),

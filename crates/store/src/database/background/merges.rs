@@ -19,8 +19,9 @@ impl DatabaseState {
         let freed_bytes = self.removals.freed_bytes.load(Ordering::Relaxed);
         let is_full =
             has_rejected || !self.disk_space.has_free(self.disk_space.reserve() / 2 + self.pending_bytes());
+        // The first compaction may find tables that are too large for this disk.
         schedule.is_due(now, freed_bytes, self.store_bytes())
-            || (is_full && self.may_free_some_space())
+            || (is_full && (schedule.is_first() || self.may_free_some_space()))
             || (self.is_room_scarce() && self.may_free_much_space())
     }
 

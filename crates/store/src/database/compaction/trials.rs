@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::database::{Batch, Builder, Database, EngineError, Keyspace};
+use crate::database::{Batch, Builder, Database, EngineError, Keyspace, Slice};
 use crate::disk_space::AllowedUpdates;
 use crate::testing::directory;
 
@@ -92,6 +92,10 @@ impl Plan {
     }
 }
 
+fn noise() -> Vec<u8> {
+    (0..MIB / 4).flat_map(|word| xxh3_64_with_seed(&[], word).to_le_bytes()).collect()
+}
+
 struct Trial {
     plan: Plan,
     db: Database,
@@ -105,13 +109,18 @@ struct Trial {
 
 impl Trial {
     fn new(plan: Plan) -> Self {
+        Self::with_tables(plan, |_| ())
+    }
+
+    fn with_tables(plan: Plan, add_tables: impl FnOnce(&mut Builder)) -> Self {
         let disk = SmallDisk::new(plan.disk_bytes);
         let engine = disk.path.join("engine");
         std::fs::create_dir(&engine).expect("a directory");
-        let db = Builder::new(&engine).and_then(Builder::finish).expect("a database");
+        let mut builder = Builder::new(&engine).expect("a database");
+        add_tables(&mut builder);
+        let db = builder.finish().expect("a database");
         db.disk_space().keep_free(RESERVE_BYTES);
-        let noise = (0..MIB / 4).flat_map(|word| xxh3_64_with_seed(&[], word).to_le_bytes()).collect();
-        Self { plan, db, disk, noise, expected: BTreeMap::new(), writes: 0 }
+        Self { plan, db, disk, noise: noise(), expected: BTreeMap::new(), writes: 0 }
     }
 
     fn value(&self, start: usize) -> &[u8] {
@@ -222,4 +231,34 @@ fn a_full_disk_regains_its_capacity() {
     for seed in first.parse().expect("a number")..end.parse().expect("a number") {
         Trial::new(Plan::draw(seed)).run();
     }
+}
+
+#[test]
+#[ignore = "second tier: slow, needs unshare"]
+fn tables_from_a_backup_or_a_larger_disk_leave_room_for_writes() {
+    let plan = Plan { disk_bytes: 80 * MIB, value_bytes: MIB, ..Plan::draw(0) };
+    let value = Slice::from(noise());
+    let entries = || (0..22).map(|key| (Slice::from([key]), 1, value.clone()));
+    let restored = Trial::with_tables(plan, |builder| {
+        builder.add(Keyspace::Records, entries().map(Ok)).expect("written");
+    });
+    let copied = Trial::with_tables(plan, |builder| {
+        let entries = entries().map(|(key, batch, value)| Ok((key, batch, Some(value))));
+        builder.trees[Keyspace::Records as usize].load(20 * MIB..=20 * MIB, entries).expect("written");
+    });
+    for mut trial in [restored, copied] {
+        trial.fill("use the rest", 8 * MIB);
+    }
+}
+
+#[test]
+#[ignore = "second tier: needs unshare"]
+fn the_needed_space_includes_a_value_that_did_not_fit() {
+    let trial = Trial::new(Plan { disk_bytes: 32 * MIB, ..Plan::draw(0) });
+    let mut batch = Batch::default();
+    batch.needs = Some(AllowedUpdates::Everything);
+    batch.insert(Keyspace::Records, "key", vec![7; 10 << 20]);
+    assert!(matches!(trial.db.write(batch), Err(EngineError::NoRoom)));
+    let usage = trial.db.usage();
+    assert!(usage.needed_bytes > usage.free_bytes, "{usage:?}");
 }

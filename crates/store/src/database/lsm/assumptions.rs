@@ -237,7 +237,7 @@ fn a_table_begins_with_a_block_whose_header_shows_the_compression_and_is_scanned
         let intact = fs::read(&*file).expect("readable");
         let header = block::Header::decode_from(&mut &intact[..]).expect("a header");
         assert_eq!(header.data_length == header.uncompressed_length, compression == CompressionType::None);
-        let rewrite = tree.runs().rewrite_before(u64::MAX).expect("a table");
+        let rewrite = tree.runs().rewrite_before(u64::MAX, 0).expect("a table");
         tree.merge_step(rewrite, u64::MAX, u64::MAX).expect("merged");
         fs::write(&*file, &intact[..intact.len() - 100]).expect("written");
         assert!(open_alone(&file).is_err());

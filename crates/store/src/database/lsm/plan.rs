@@ -119,9 +119,13 @@ impl Runs {
         Some(Merge::of_runs(self.top_level(top_bytes)..LEVELS + newest + 1))
     }
 
-    /// Returns a merge that rewrites one table of the bottom level whose number is below `number`.
-    pub fn rewrite_before(&self, number: u64) -> Option<Merge> {
-        let table = self.all()[0].tables().iter().find(|table| table.id() < number)?;
+    /// Returns a merge that rewrites one table of the bottom level whose number is below `number`, and which
+    /// has at least `bytes_min`.
+    pub fn rewrite_before(&self, number: u64, bytes_min: u64) -> Option<Merge> {
+        let table = self.all()[0]
+            .tables()
+            .iter()
+            .find(|table| table.id() < number && disk_bytes(table) >= bytes_min)?;
         Some(Merge::of_table(0..1, table))
     }
 

@@ -1,5 +1,6 @@
 //! Opening a tree, and adding tables to it.
 
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::{fs, io};
@@ -16,6 +17,8 @@ use crate::sync::lock;
 /// The size of the block cache for all keyspaces.
 const CACHE_BYTES: u64 = 32 << 20;
 const FILES_MAX: usize = 256;
+/// A loaded table holds at most `1/n` of the data, so that two fit in the space for a step of a merge.
+const LOADED_TABLE_SHARE: u64 = 50;
 /// `lsm-tree` ignores files in its table directory whose names start with this.
 const IGNORED_PREFIX: &str = "._";
 
@@ -161,14 +164,25 @@ impl Tree {
     }
 
     /// Like [`add`](Self::add), but fills the bottom level of an empty tree, so that no merge is needed.
+    ///
+    /// Tables grow with the data, within `table_bytes`. A backup can be restored to any disk that holds its
+    /// data, and that disk needs the space to merge them.
     pub fn load(
         &self,
-        table_bytes: u64,
+        table_bytes: RangeInclusive<u64>,
         entries: impl Iterator<Item = Result<Entry, EngineError>>,
     ) -> Result<(), EngineError> {
         assert_eq!(self.bytes(), 0, "only an empty tree can be loaded");
-        let mut new = NewTables::new(self, Purpose::Merge, table_bytes)?;
-        let tables = new.write(entries)?;
+        let mut new = NewTables::new(self, Purpose::Merge, *table_bytes.start())?;
+        let mut entries = entries.peekable();
+        let mut tables = Vec::new();
+        let mut bytes = 0;
+        while entries.peek().is_some() {
+            let table = new.write_table(&mut entries)?;
+            bytes += table::disk_bytes(&table);
+            new.table_bytes = (bytes / LOADED_TABLE_SHARE).clamp(*table_bytes.start(), *table_bytes.end());
+            tables.push(table);
+        }
         new.install(|runs| runs.replace(0, &[], &tables))
     }
 }

@@ -27,7 +27,7 @@ pub enum Purpose {
 pub struct NewTables<'a> {
     tree: &'a Tree,
     purpose: Purpose,
-    table_bytes: u64,
+    pub table_bytes: u64,
     pacer: Pacer,
     /// The files that were created, including an unfinished one.
     files: Vec<PathBuf>,
@@ -58,7 +58,7 @@ impl<'a> NewTables<'a> {
     }
 
     /// Writes entries until the table is full. There must be at least one.
-    fn write_table(
+    pub fn write_table(
         &mut self,
         entries: &mut impl Iterator<Item = Result<Entry, EngineError>>,
     ) -> Result<Table, EngineError> {

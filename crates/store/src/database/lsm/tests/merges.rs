@@ -117,7 +117,7 @@ fn no_step_of_a_merge_changes_what_a_tree_holds() {
 fn a_few_deletes_that_span_hundreds_of_tables_need_the_space_of_two() {
     let (_dir, tree) = new_tree();
     let value = Slice::from([7; TABLE_BYTES as usize]);
-    tree.load(TABLE_BYTES, (1..=300).map(|number| Ok((key(number), 1, Some(value.clone())))))
+    tree.load(TABLE_BYTES..=TABLE_BYTES, (1..=300).map(|number| Ok((key(number), 1, Some(value.clone())))))
         .expect("loaded");
     assert_eq!(tree.tables().len(), 300);
     add(&tree, (0..=310).step_by(10).map(key), 2, None);
