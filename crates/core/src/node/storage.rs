@@ -192,8 +192,7 @@ impl Machines {
                 let change = result.ok();
                 self.hints.on_delete_result(cx, home, key.clone(), delivered, change.as_ref());
                 if cx.env.may_lack_hints && !cx.is_home(&key) {
-                    let partition = cx.env.cluster.ring.partition(key.token());
-                    self.handoff.schedule_check(cx, partition);
+                    self.handoff.schedule_check(cx, cx.env.cluster.ring.partition(key.token()));
                 }
                 if change.is_some() {
                     let waiter = Waiter::Ignored;
@@ -214,6 +213,10 @@ impl Machines {
             (Ok(result), Waiter::Expiry) => self.sweeper.on_applied(cx, result.is_ok()),
             (Ok(Ok(change)), waiter) => {
                 let put = if let Waiter::Put(op) = waiter { Some(op) } else { None };
+                // Such a put can store its copy here without a hint, and then only a handoff removes it.
+                if put.is_some_and(|op| self.puts.has_more_homes_than(op, cx.n())) && !cx.is_home(&key) {
+                    self.handoff.schedule_check(cx, cx.env.cluster.ring.partition(key.token()));
+                }
                 let homes_added = change.newly_owed.clone();
                 let bytes = change.siblings.value_bytes();
                 cx.env.pending_storage.await_sync(ticket, UnsyncedUpdate { waiter, homes_added, bytes, key });

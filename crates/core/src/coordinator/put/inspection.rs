@@ -35,6 +35,11 @@ impl Puts {
         self.running.values().any(|put| put.request.key == *key)
     }
 
+    /// Returns whether the put counts more than `n` nodes as homes, because a raise of N was cancelled.
+    pub fn has_more_homes_than(&self, op: OpId, n: u8) -> bool {
+        self.running.get(&op).is_some_and(|put| put.request.needs.n > n)
+    }
+
     /// Returns whether the driver was asked to cancel the update of the put.
     pub fn is_stalled(&self, op: OpId) -> bool {
         self.running.get(&op).is_some_and(|put| put.local_write.is_stalled)
