@@ -392,6 +392,12 @@ fn find_get_problem(
             .filter(|version| seen.attempt_of(version.request) <= version.past.attempt_of(version.request));
         current.map(|version| version.written_at).max()
     };
+    // Nor does that of a version which another reply supersedes, although the response may hide its successor.
+    let is_outranked = |held: &Siblings| {
+        let received = || answers.iter().flat_map(|(_, other)| other.versions());
+        let rest = held.versions().iter().filter(|old| !received().any(|new| new.past.contains(old.dot)));
+        latest(&answer.siblings) >= latest(&Siblings::from_versions(rest.cloned().collect()))
+    };
     let has_copy = |by: &NodeId| {
         answers.iter().any(|(node, held)| node == by && !held.is_empty())
             || digests.iter().any(|(node, _)| node == by)
@@ -404,7 +410,7 @@ fn find_get_problem(
             (node == *by || has_digest())
                 && (counts_empty || !held.is_empty())
                 && (covers(truth, &answer.siblings, &losses.without_spent(truth, &get.key, held))
-                    || (keeps_one_value && latest(&answer.siblings) >= latest(held)))
+                    || (keeps_one_value && is_outranked(held)))
         })
     };
     let is_known = |dot| answers.iter().any(|(_, held)| held.versions().iter().any(|held| held.dot == dot));
@@ -485,6 +491,22 @@ mod tests {
         assert_eq!(read(&one, &new, &[1, 2]), None);
         let invented = get(true, &[(1, &none), (2, &none)]);
         assert_eq!(read(&invented, &old, &[1, 2]).unwrap(), "no node has sent it n1.1.1:1");
+    }
+
+    #[test]
+    fn a_single_value_may_be_earlier_only_than_superseded_replies() {
+        let shown = version(dot(1, 1), &[], 1);
+        let mut later = version(dot(2, 1), &[], 2);
+        later.written_at.0 += 1;
+        let problem = |past_of_hidden: &[_]| {
+            let both = siblings(&[shown.clone(), version(dot(3, 1), past_of_hidden, 3)]);
+            let get = get(true, &[(1, &both), (2, &siblings(std::slice::from_ref(&later)))]);
+            let siblings = siblings(std::slice::from_ref(&shown));
+            let answer = Answer { siblings, seen: None, dot: None, by: HOMES[..2].to_vec() };
+            find_get_problem(&Losses::default(), &Truth::default(), &get, &HOMES, &answer, true)
+        };
+        assert_eq!(problem(&[later.dot]), None);
+        assert_eq!(problem(&[]).unwrap(), "n2 has sent no reply that the response contains");
     }
 
     #[test]
