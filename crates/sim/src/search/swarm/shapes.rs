@@ -183,8 +183,8 @@ fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
     cluster.background_rate_min = rate;
     cluster.background_rate_max = rate;
     cluster.background_latency_target.0.get_or_insert(Span::from_ms(50));
-    // Each copy of a key can be moved, repaired and reaped.
-    let steps = 4 * u64::from(workload.keys) * u64::from(cluster.n);
+    // Each copy of a key can be moved, repaired, expired, timestamped and reaped, and is scanned for these.
+    let steps = 8 * u64::from(workload.keys) * u64::from(cluster.n);
     scenario.settle = Span::from_ns(scenario.settle.ns() + steps * 1_000_000_000 / u64::from(rate));
     scenario.nemesis.get_or_insert_default().every = Span::from_ms(700);
 }
