@@ -59,6 +59,9 @@ struct AckedWrites {
     /// The homes that lost their copy while writes were exempt, each with its number of losses since it last
     /// fetched the key.
     losses: BTreeMap<NodeId, u32>,
+    /// The writes that were exempt at each home's last loss. It need not fetch later ones, which may reach
+    /// the other homes after they have replied.
+    before_loss: BTreeMap<NodeId, WriteSet>,
 }
 
 #[derive(Debug)]
@@ -173,9 +176,7 @@ let by = join(&answer.by, "+");
     pub fn on_data_lost(&mut self, node: NodeId, is_lost: impl Fn(&Key) -> bool) {
         self.acked.retain(|key, acked| {
             if is_lost(key) {
-                let acked = Arc::make_mut(acked);
-                acked.exempt_all(Exemption::CopyLost);
-                *acked.losses.entry(node).or_default() += 1;
+                Arc::make_mut(acked).on_copy_lost(node);
             }
             true
         });
@@ -207,6 +208,7 @@ let by = join(&answer.by, "+");
             acked.exempt.retain(|_, writes| !snapshot.homes(key).iter().all(|home| holds(home, writes)));
             if !acked.exempt.contains_key(&Exemption::CopyLost) {
                 acked.losses.clear();
+                acked.before_loss.clear();
             }
         }
     }

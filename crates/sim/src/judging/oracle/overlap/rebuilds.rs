@@ -1,5 +1,5 @@
 //! Ends the `copy_lost` exemption. A home that rebuilt a record or recovered a partition has asked all other
-//! homes, so it must hold every write that more homes acknowledged than have lost their copy.
+//! homes, so it must hold every earlier write that more homes acknowledged than have lost their copy.
 
 use std::sync::Arc;
 
@@ -67,7 +67,8 @@ impl Oracle {
         }
         let surviving: Vec<usize> = acked.surviving().filter(|place| at_homes.contains(*place)).collect();
         let shown = self.known.reaped_tombstones.shown_by(snapshot.truth, key, state);
-        let missing = surviving.iter().find(|place| !shown.contains(**place));
+        let missing =
+            surviving.iter().find(|place| acked.precedes_loss(node, **place) && !shown.contains(**place));
         self.findings.count(Promise::Overlap, 1);
         if let Some(write) = missing.and_then(|place| snapshot.truth.write_at(acked.example?, *place)) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).write(write);
@@ -90,6 +91,16 @@ impl Oracle {
 }
 
 impl AckedWrites {
+    pub(super) fn on_copy_lost(&mut self, node: NodeId) {
+        self.exempt_all(Exemption::CopyLost);
+        *self.losses.entry(node).or_default() += 1;
+        self.before_loss.insert(node, self.exempt[&Exemption::CopyLost].clone());
+    }
+
+    fn precedes_loss(&self, node: NodeId, place: usize) -> bool {
+        self.before_loss.get(&node).is_some_and(|writes| writes.contains(place))
+    }
+
     /// Returns the writes that are exempt because of lost copies, although a home that lost nothing
     /// acknowledged them.
     fn surviving(&self) -> impl Iterator<Item = usize> {
@@ -97,5 +108,23 @@ impl AckedWrites {
         let exempt = self.exempt.get(&Exemption::CopyLost).unwrap_or(&NONE);
         let acknowledged = self.by_homes.iter().skip(self.losses.len() + 1);
         acknowledged.flat_map(|writes| writes.without(&NONE)).filter(|place| exempt.contains(*place))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_home_must_fetch_the_writes_from_before_its_own_loss() {
+        let mut acked = AckedWrites { by_homes: vec![Default::default(); 6], ..AckedWrites::default() };
+        acked.by_homes[4].insert(0);
+        acked.on_copy_lost(NodeId(1));
+        acked.by_homes[4].insert(1);
+        acked.on_copy_lost(NodeId(2));
+        let required =
+            |node| Vec::from_iter(acked.surviving().filter(|place| acked.precedes_loss(node, *place)));
+        assert_eq!(required(NodeId(1)), [0]);
+        assert_eq!(required(NodeId(2)), [0, 1]);
     }
 }
