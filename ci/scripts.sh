@@ -34,7 +34,11 @@ CARTWHEEL_BINARY=$(ci/binary.sh) node --test --test-concurrency=1 --test-timeout
 if [ "${1-}" = ray ]; then
   pip install --quiet ray
   mypy --strict --allow-untyped-calls --cache-dir "$tools/mypy" deploy/campaigns/ray_sweep.py
-  RAY_USAGE_STATS_ENABLED=0 python deploy/campaigns/ray_sweep.py tie-by-arrival 2000 "$tools/ray.parquet"
+  # Ray listens on all interfaces and queries cloud metadata services, so it gets a network with only loopback.
+  # Despite its name, the second variable also makes it use that address on Linux.
+  RAY_USAGE_STATS_ENABLED=0 RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER=0 \
+    unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' sh \
+    python deploy/campaigns/ray_sweep.py tie-by-arrival 2000 "$tools/ray.parquet"
   python -c "import cartwheel, polars, sys
 assert polars.read_parquet(sys.argv[1]).to_dicts() == cartwheel.sweep('tie-by-arrival', seeds=2000)" "$tools/ray.parquet"
 fi
