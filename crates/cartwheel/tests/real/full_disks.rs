@@ -137,6 +137,29 @@ fn a_leave_that_does_not_fit_ends_when_another_node_joins() {
     assert_accepts_writes(&cluster);
 }
 
+#[test]
+#[ignore = "second tier: needs unshare"]
+fn compact_fails_until_there_is_space_for_it() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut node = Node::new(&dir, "n1");
+    node.configure("test", &[("n1", node.peer)]);
+    start_on_small_disk(&mut node, DISK_BYTES, 8 * MIB);
+    for key in 0..8 {
+        let path = format!("/buckets/b/keys/{key}");
+        wait_until("the value is stored", || is_stored(&node, &path, &noise(key, VALUE_BYTES)));
+    }
+    let data = node.path_in_its_namespace(&node.data());
+    let ballast = data.join("ballast");
+    fs::write(&ballast, vec![0; free_bytes(&data) as usize - 2 * VALUE_BYTES]).expect("written");
+
+    let output = node.cluster_command(&["compact"]);
+    assert!(!output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("could not compact its store"), "{output:?}");
+
+    fs::remove_file(ballast).expect("removed");
+    wait_until("the store is compacted", || node.cluster_command(&["compact"]).status.success());
+}
+
 /// Fills a disk by calling `write` with successive numbers, then frees it. `write` returns the key's path on
 /// success.
 fn assert_reserve_holds(write: impl Fn(&Node, usize) -> Option<String>) {

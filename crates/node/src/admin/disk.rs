@@ -41,6 +41,9 @@ pub struct DiskReport {
     /// When the last scrub finished, in seconds since the Unix epoch.
     pub scrubbed_at: Option<u64>,
     pub compactions: Rounds,
+    /// The number of the last compaction to finish without an error. Not reported by earlier releases.
+    #[serde(default)]
+    pub last_successful_compaction: Option<u64>,
     /// The number of keys with a value; `tombstones` counts those with only tombstones. Both are `None` until
     /// the node has scanned all its partitions after startup.
     #[serde(default)]
@@ -99,6 +102,7 @@ impl DiskReport {
                 .and_then(|time| time.duration_since(UNIX_EPOCH).ok())
                 .map(|since| since.as_secs()),
             compactions: Rounds { begun: usage.compaction_begun, ended: usage.compaction_ended },
+            last_successful_compaction: Some(usage.compaction_succeeded),
             keys: counts.map(|counts| counts.keys),
             tombstones: counts.map(|counts| counts.tombstones),
         }

@@ -112,10 +112,12 @@ struct State {
 
 /// The numbers of the compactions most recently requested, started and finished, counting from 1.
 #[derive(Clone, Copy, Default)]
-struct Compactions {
+pub struct Compactions {
     requested: u64,
-    begun: u64,
-    ended: u64,
+    pub begun: u64,
+    pub ended: u64,
+    /// The last one to finish without an error.
+    pub succeeded: u64,
 }
 
 impl State {
@@ -345,10 +347,8 @@ impl DatabaseState {
         number
     }
 
-    /// Returns the numbers of the last compaction to start and the last to finish.
-    pub fn compactions(&self) -> (u64, u64) {
-        let Compactions { begun, ended, .. } = lock(&self.tasks.state).compactions;
-        (begun, ended)
+    pub fn compactions(&self) -> Compactions {
+        lock(&self.tasks.state).compactions
     }
 
     /// Makes the merge thread compact the store soon, if that can free space.

@@ -29,13 +29,15 @@ pub struct DiskUsage {
     /// was opened.
     pub compaction_begun: u64,
     pub compaction_ended: u64,
+    /// The number of the last compaction to finish without an error.
+    pub compaction_succeeded: u64,
 }
 
 impl Database {
     /// Returns the disk usage. Queries the file system, but never waits for a flush or merge.
     pub fn usage(&self) -> DiskUsage {
         let shared = &self.shared;
-        let (compaction_begun, compaction_ended) = shared.compactions();
+        let compactions = shared.compactions();
         // This includes the tables that flushes and merges are still writing.
         let tables: u64 = shared.trees.iter().map(|tree| size_of_files(&tree.table_folder())).sum();
         let store_bytes = tables + size_of_files(self.path());
@@ -50,8 +52,9 @@ impl Database {
             deleted_bytes: shared.removals.freed_bytes.load(Ordering::Relaxed),
             unmerged_flushes: shared.runs() as u64,
             merges: shared.tasks.merges.load(Ordering::Relaxed),
-            compaction_begun,
-            compaction_ended,
+            compaction_begun: compactions.begun,
+            compaction_ended: compactions.ended,
+            compaction_succeeded: compactions.succeeded,
         }
     }
 

@@ -15,7 +15,7 @@ const SILENCE_MAX: Duration = Duration::from_mins(10);
 
 pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode, String> {
     let bar = progress_bar(Some(0), "{bar:30} {bytes} of {total_bytes} checked ({elapsed}) {msg}");
-    let (node, before, now) = run(client, "/cartwheel/scrub", &bar, |disk| disk.scrubs).await?;
+    let Pass { node, before, now, .. } = run(client, "/cartwheel/scrub", &bar, |disk| disk.scrubs).await?;
     let damaged = now.damaged_files.saturating_sub(before.damaged_files) as usize;
     print_result(json, &now, |_| match damaged {
         0 if now.damaged_files > 0 => format!(
@@ -35,22 +35,43 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode, String> {
 
 pub async fn compact(client: &Client, json: bool) -> Result<ExitCode, String> {
     let bar = progress_bar(None, "{spinner} compacting ({elapsed}) {msg}");
-    let (node, before, now) = run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
-    if before.deleted_bytes > 0 && now.deleted_bytes >= before.deleted_bytes && now.merges == before.merges {
-        return Err(format!("{node} could not compact its store; see its log for details"));
+    let Pass { node, number, before, now } =
+        run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
+    let has_failed = match now.last_successful_compaction {
+        Some(successful) => successful < number,
+        // Earlier releases only show that nothing has changed.
+        None => {
+            before.deleted_bytes > 0
+                && now.deleted_bytes >= before.deleted_bytes
+                && now.merges == before.merges
+        }
+    };
+    if has_failed {
+        return Err(format!(
+            "{node} could not compact its store completely, with {} free; its log has the cause. If it lacks \
+             space, free some and try again",
+            HumanBytes(now.free_bytes)
+        ));
     }
     let [before, after] = [before, now].map(|disk| HumanBytes(disk.store_bytes));
     print_result(json, &now, |_| format!("compacted the store of {node} from {before} to {after}"))
 }
 
-/// Runs the pass, and returns the node's name and its disk reports from before and after. Restarts the pass
-/// if the store is reopened.
+/// A scrub or compaction that has ended.
+struct Pass {
+    node: String,
+    number: u64,
+    before: DiskReport,
+    now: DiskReport,
+}
+
+/// Runs the pass, and restarts it if the store is reopened.
 async fn run(
     client: &Client,
     path: &str,
     bar: &ProgressBar,
     rounds: fn(&DiskReport) -> Rounds,
-) -> Result<(String, DiskReport, DiskReport), String> {
+) -> Result<Pass, String> {
     let patient = client.patient();
     let begin = async || patient.post::<RoundReport>(path, &()).await;
     let status = async |client: &Client| client.get::<Report>("/cartwheel/status").await;
@@ -88,7 +109,7 @@ async fn run(
             opening = (about.store, about.boot);
         } else if rounds(&disk).ended >= round.number {
             bar.finish_and_clear();
-            return Ok((about.node, before, disk));
+            return Ok(Pass { node: about.node, number: round.number, before, now: disk });
         }
     }
 }

@@ -13,6 +13,15 @@ use crate::sync::lock;
 /// How often the merge thread checks whether a compaction is due.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 
+impl State {
+    fn count_compaction(&mut self) {
+        // Closing interrupts a compaction without an error.
+        if !self.is_closing {
+            self.compactions.succeeded = self.compactions.begun;
+        }
+    }
+}
+
 impl DatabaseState {
     fn is_compaction_due(&self, schedule: &mut Schedule, now: Instant) -> bool {
         let has_rejected = std::mem::take(&mut lock(&self.tasks.state).has_rejected);
@@ -73,7 +82,7 @@ impl DatabaseState {
     /// failure. A full disk retries every second, so only the first of several failures is logged.
     fn compact_or_prune(&self, compacts: bool, has_warned: &mut bool) -> Result<(), EngineError> {
         let done = if compacts {
-            self.compact()
+            self.compact().inspect(|()| self.tasks.change(State::count_compaction))
         } else if self.removals.has_grown() {
             self.prune_removals()
         } else {
