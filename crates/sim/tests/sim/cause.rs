@@ -74,7 +74,7 @@ fn check_events(name: &str, cause: &Cause, recording: &Recording) {
 
 /// Each scenario in `cause/`, with the fragments that its cause must contain and those of harmless faults
 /// that it must not.
-const FAILURES: [(&str, &[&str], &[&str]); 25] = [
+const FAILURES: [(&str, &[&str], &[&str]); 26] = [
     (
         "strict-put",
         &["n1 remained paused", "n2 got disk errors", "was `strict`"],
@@ -177,6 +177,7 @@ const FAILURES: [(&str, &[&str], &[&str]); 25] = [
         &["n1 had gone down due to the fault at 1.000 s", "n2 had gone down due to the fault at 1.500 s"],
         &["clock"],
     ),
+    ("three-homes-down", &["n2 had gone down due to the fault at 0.900 s"], &["in flight"]),
     ("failing-disks", &["(the disk of n1 is full)", "(n2 cannot write to its disk)"], &[]),
     (
         "no-time-to-settle",
@@ -216,6 +217,14 @@ fn other_seeds_name_no_harmless_fault() {
     let openings =
         ["The failure requires the fault at 3.000 s", "Both faults are required: with the fault at 3.000 s"];
     assert!(openings.iter().any(|opening| last.starts_with(opening)) && !last.contains("2.000 s"), "{last}");
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn two_of_three_faults_are_not_called_sufficient() {
+    let (scenario, report) = failing("three-homes-down");
+    let cause = scenario.explain(&report, &EFFORT).unwrap();
+    assert!(cause.sentences.last().unwrap().text.starts_with("The failure requires"), "{cause}");
 }
 
 #[test]

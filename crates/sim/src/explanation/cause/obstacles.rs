@@ -115,8 +115,9 @@ pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Opti
         return found(Kind::Lost, sent, cut(trail, sent, |ends| ends == (from, to)));
     }
     let Some(arrival) = trail.arrival(sent, end) else {
+        // A crash after the message was sent does not explain why it is late.
         return down_or_paused(trail, to, end)
-            .filter(|obstacle| obstacle.kind == Kind::Paused)
+            .filter(|obstacle| obstacle.kind == Kind::Paused || obstacle.event.index < sent.index)
             .or_else(|| found(Kind::InFlight, sent, delay(trail, sent)));
     };
     if arrival.what == StepKind::Unheard {

@@ -127,7 +127,7 @@ impl Suspects<'_> {
             2 => "with either one removed",
             _ => "with any one of them removed",
         };
-        let is_pair = names.len() == 2;
+        let is_pair = names.len() == 2 && faults.len() == 2;
         let finding = match (and(&names), left) {
             (names, 0) if all >= FAILURES_MIN && is_pair => {
                 format!("Both faults are required: with {names},")
