@@ -126,6 +126,23 @@ test("by keyboard, the ring steps, plays, crashes a node and cuts a link", async
   assert.deepEqual(errors, []);
 });
 
+test("the ring names the changed run, and shows its placement and its paused node", async () => {
+  const changes = [{ kind: "remove", fault: 0 }, { kind: "pause", node: 1, at_us: 3_000_000, lasts_ms: 100 }];
+  const { page, errors } = await open(`${await explore("lesson-partitioning")}#view=ring&time=3.05&changes=${encodeURIComponent(JSON.stringify(changes))}`);
+  assert.match(await waitFor(page, "#ring-run:not([hidden])", "B · "), /without “n5 joins”/);
+  await waitFor(page, "#scene", "paused");
+  await page.focus("#position");
+  await press(page, "End");
+  assert.match(await textOf(page, "#ring-says"), /^In B, .* replicas: n[1-4] n[1-4] n[1-4]\./);
+  assert.doesNotMatch(await textOf(page, "#scene"), /paused/);
+  assert.deepEqual(errors, []);
+});
+
+test("the badge names a failure that lost no write", async () => {
+  cartwheel("sim", "run", "reap-on-quorum", "--flaw", "reap-on-quorum", "--why-seeds", "0", "--report", "returned.html");
+  assert.match(await textOf((await open(`file://${work}/returned.html`)).page, "#badges"), /^✗ a value .* came back/);
+});
+
 test("the explorer answers only its own page, and rejects invalid changes", async () => {
   const address = await explore(...BUG);
   const status = (url, headers) => new Promise((done) => get(url, { headers }, (response) => done(response.resume().statusCode)));

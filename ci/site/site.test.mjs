@@ -98,7 +98,11 @@ test("a saved file replays offline, and shows whether its digest matches", async
   assert.match(await textOf(saved.page, "#badges"), /B ✓/);
   const again = await open(`file://${await savedBy(saved.page, () => saved.page.click("#download"))}`);
   assert.match(await textOf(again.page, "#replay"), /✓ Run A .*✓ Run B /);
+  await press(again.page, "u");
+  assert.match(await textOf(again.page, "#replay"), /^✓ Run A [^B]*$/);
+  assert.equal(await textOf(again.page, "#not-run"), "");
   await again.page.select("#scenario", "shopping-cart");
+  assert.match(await textOf(again.page, "#not-run"), /Press Run/);
   await again.page.type("#seed", "42");
   await reloadBy(again.page, () => again.page.click("#run"));
   assert.deepEqual([await shownDigest(again.page), await textOf(again.page, "#replay")], [nativeDigest("shopping-cart", "--seed", "42"), ""]);
@@ -114,6 +118,8 @@ test("the command exports the same file", async () => {
   cartwheel("explore", BUG, "--flaw", BUG, "--seed", "18446744073709551615", "--export", "exported.html");
   const { page } = await open(`file://${work}/exported.html`);
   assert.match(await textOf(page, "#replay"), /✓ The run has replayed/);
+  cartwheel("explore", "leader-faults", "--export", "leader.html");
+  assert.match(await textOf((await open(`file://${work}/leader.html`)).page, "#replay"), /✓ The run has replayed/);
 });
 
 test("an error is shown at its line, and the corrected scenario runs from its address", async () => {

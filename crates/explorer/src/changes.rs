@@ -1,7 +1,7 @@
 //! "What if" changes to a scenario.
 
 use cartwheel_sim::internal::{Fault, Scenario, fault_name};
-use cartwheel_sim::scenario::{Probability, Span};
+use cartwheel_sim::scenario::Span;
 use serde::Deserialize;
 
 use crate::Error;
@@ -59,7 +59,12 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> 
     };
     let span = |ms: u32| Span::from_ns(u64::from(ms) * 1_000_000);
     let added = |fault: Fault, lasts_ms| {
-        let description = format!("{} at {} for {}", fault_name(&fault), seconds(fault.at()), span(lasts_ms));
+        let end = if span(lasts_ms).ns() > original.duration.ns() - fault.at().ns() {
+            format!("until all faults end at {}", seconds(original.duration))
+        } else {
+            format!("for {}", span(lasts_ms))
+        };
+        let description = format!("{} at {} {end}", fault_name(&fault), seconds(fault.at()));
         (Some(fault), description)
     };
     let mut descriptions = Vec::new();
@@ -98,9 +103,6 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<Changed, Error> 
     let mut scenario = original.clone();
     scenario.fault = faults.into_iter().flatten().collect();
     scenario.museum = None;
-    // These minimums only apply to the original faults.
-    scenario.expect.happened.clear();
-    scenario.expect.availability_min = Probability::default();
     Scenario::parse("what-if.toml", &scenario.to_file()).map_err(Error::InvalidChange)?;
     Ok(Changed { scenario, descriptions })
 }

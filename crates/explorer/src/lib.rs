@@ -10,9 +10,9 @@ use std::sync::OnceLock;
 
 use cartwheel_sim::internal::cause::{Cause, Effort};
 use cartwheel_sim::internal::{Counter, Observers, Scenario, fault_name};
-use cartwheel_sim::report::page::{Page, PageHead, events_json};
+use cartwheel_sim::report::page::{Badge, Page, PageHead, events_json};
 use cartwheel_sim::report::percent;
-use cartwheel_sim::scenario::{Origin, Span};
+use cartwheel_sim::scenario::{Origin, Probability, Span};
 use cartwheel_sim::{Report, ScenarioError};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ pub struct Question {
 pub struct Explorer {
     scenario: Scenario,
     report: Report,
-    /// The same run, with all its faults listed explicitly.
+    /// The same run, with all its faults listed explicitly, and without the minimums that it met.
     listed: OnceLock<Scenario>,
     cause: OnceLock<Option<Cause>>,
 }
@@ -82,6 +82,7 @@ impl Explorer {
         use_page(&Page {
             window: &format!("{}, seed {}", report.scenario, report.seed),
             head: &PageHead::of_run(scenario, report),
+            badge: Badge::of_run(report),
             cause: Cause::of_recording(report, &recording).filter(|_| !scenario.has_leader()).as_ref(),
             explorer: Some(json!({ "faults": faults, "outcome": outcome(report, &[]) })),
             recording: &recording,
@@ -116,7 +117,7 @@ impl Explorer {
                     json!(Cause::of_recording(&report, &recording).filter(|_| !scenario.has_leader()));
                 Ok(format!(r#"{{"cause":{cause},"events":{}}}"#, events_json(&recording)))
             }
-            "seed" => Ok((scenario.run(seed.wrapping_add(question.seed)).verdict != "green").to_string()),
+            "seed" => Ok(self.fails(&scenario.run(seed.wrapping_add(question.seed))).to_string()),
             _ => Err(Error::NoSuchRequest),
         }
     }
@@ -130,8 +131,25 @@ impl Explorer {
         Ok(WhatIf { scenario, report })
     }
 
+    /// Returns whether another run counts as a failure. If the scenario expects to be red, a green run misses
+    /// its expectations, but is what the reader is looking for.
+    fn fails(&self, other: &Report) -> bool {
+        let expects_red = self.report.verdict != "green" && self.report.expectations_hold;
+        other.verdict != "green" || !(other.expectations_hold || expects_red)
+    }
+
     fn listed(&self) -> &Scenario {
-        self.listed.get_or_init(|| self.scenario.with_listed_faults(self.report.seed))
+        self.listed.get_or_init(|| {
+            let mut listed = self.scenario.with_listed_faults(self.report.seed);
+            // Minimums are chosen for the original faults. Those that the run missed stay, because they are
+            // the failure that is being explored.
+            let expect = &mut listed.expect;
+            expect.happened.retain(|counter, min| self.report.count_of(*counter) < *min);
+            if self.report.availability >= expect.availability_min.value() {
+                expect.availability_min = Probability::default();
+            }
+            listed
+        })
     }
 }
 
@@ -180,5 +198,12 @@ fn outcome(report: &Report, lines: &[String]) -> Value {
         ("hints", report.count_of(Counter::HintsStored).to_string()),
         ("digest", report.trace_digest[..8].into()),
     ];
-    json!({ "verdict": report.verdict, "summary": report.summary(), "digest": report.trace_digest, "rows": rows, "lines": lines })
+    json!({
+        "verdict": report.verdict,
+        "summary": report.summary(),
+        "badge": Badge::of_run(report),
+        "digest": report.trace_digest,
+        "rows": rows,
+        "lines": lines,
+    })
 }

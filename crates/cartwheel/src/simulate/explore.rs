@@ -9,12 +9,14 @@ use std::path::PathBuf;
 
 use cartwheel_explorer::Explorer;
 use cartwheel_sim::internal::Observers;
+use cartwheel_sim::report::page::Badge;
 use cartwheel_sim::scenario::PlantedBug;
 
 use self::export::Export;
 use super::arguments::{flaws, refuse_leader};
 use super::scenario;
 use super::sim::with_progress;
+use crate::common::files::protect_scenario;
 use crate::common::output::{CommandResult, print_line};
 
 #[derive(clap::Args)]
@@ -47,8 +49,8 @@ pub struct Args {
 }
 
 pub fn run(args: Args) -> CommandResult {
+    protect_scenario(&args.scenario, &args.export)?;
     let scenario = scenario::load(&args.scenario)?.with_bug(args.flaw);
-    refuse_leader(&scenario, "`cartwheel explore`")?;
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
     let open = || {
         let report = with_progress(&scenario, |now_ns| {
@@ -57,13 +59,15 @@ pub fn run(args: Args) -> CommandResult {
             scenario.run_observed(seed, observers)
         });
         let explorer = Explorer::new(scenario.clone(), report)?;
-        print_line(&format!("verdict       {}: {}", explorer.report().verdict, explorer.report().summary()));
+        let Badge { label, headline, .. } = Badge::of_run(explorer.report());
+        print_line(&format!("verdict       {label}: {headline}"));
         Ok::<_, cartwheel_explorer::Error>(explorer)
     };
     if let Some(path) = &args.export {
         let export = Export::prepare(&args.scenario, seed, args.flaw)?;
         return export.write(path, open()?.report());
     }
+    refuse_leader(&scenario, "`cartwheel explore`")?;
     if args.save.exists() && !args.save.is_dir() {
         return Err(format!("--save {}: not a directory", args.save.display()).into());
     }

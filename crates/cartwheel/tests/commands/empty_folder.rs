@@ -51,6 +51,7 @@ fn no_output_replaces_the_scenario() {
     for line in [
         "sim run own.toml --report ./own.toml",
         "sim run own.toml --trace own.toml --trace-format chrome",
+        "explore own.toml --export own.toml",
         "replay own.toml --trace link.jsonl",
         "fuzz --scenario own.toml --seeds 1 --junit own.toml",
     ] {

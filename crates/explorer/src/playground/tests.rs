@@ -25,6 +25,32 @@ fn a_planted_bug_has_a_cause_and_needs_its_fault() {
 }
 
 #[test]
+fn a_missed_minimum_is_a_failure_until_a_change_meets_it() {
+    let lesson = cartwheel_scenarios::text("lesson-hints").unwrap();
+    // The node now crashes after the only write, so the expected hint is never stored.
+    let setup = Setup { text: lesson.replace("900ms", "3s"), ..Setup::default() };
+    let playground = &mut Playground::default();
+    let badge = &ask(playground, "open", &setup, &json!({}))["ok"]["head"]["badge"];
+    assert_eq!((&badge["passes"], &badge["label"]), (&json!(false), &json!("green, but NOT as expected")));
+    assert_eq!(ask(playground, "seed", &setup, &json!({}))["ok"], true);
+    for (at_us, stores_hint) in [(900_000, true), (4_900_000, false)] {
+        let crash = json!({ "changes": [{ "kind": "crash", "node": 3, "at_us": at_us, "lasts_ms": 2000 }] });
+        assert_eq!(ask(playground, "outcome", &setup, &crash)["ok"]["badge"]["passes"], stores_hint);
+        assert_eq!(ask(playground, "seed", &setup, &crash)["ok"], !stores_hint);
+    }
+}
+
+#[test]
+fn a_change_need_not_meet_the_minimums_of_a_passing_run_and_ends_with_the_faults() {
+    let setup = Setup { text: cartwheel_scenarios::text("lesson-hints").unwrap().into(), ..Setup::default() };
+    let late = json!({ "kind": "crash", "node": 2, "at_us": 4_900_000, "lasts_ms": 100_000 });
+    let question = json!({ "changes": [{ "kind": "remove", "fault": 0 }, late] });
+    let outcome = &ask(&mut Playground::default(), "outcome", &setup, &question)["ok"];
+    assert_eq!(outcome["badge"]["passes"], true);
+    assert_eq!(outcome["lines"][1], "n2 crashes at 4.900 s until all faults end at 5.000 s");
+}
+
+#[test]
 fn a_cut_link_is_recorded_with_its_ends() {
     let cut =
         json!({ "changes": [{ "kind": "cut_link", "nodes": [1, 3], "at_us": 500_000, "lasts_ms": 100 }] });

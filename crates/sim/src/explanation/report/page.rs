@@ -12,6 +12,8 @@ use serde::Serialize;
 
 #[doc(hidden)]
 pub use self::data::json as events_json;
+#[doc(hidden)]
+pub use self::head::Badge;
 pub use self::head::PageHead;
 use super::Report;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
@@ -65,6 +67,7 @@ pub struct Page<'a> {
     pub window: &'a str,
     #[serde(flatten)]
     pub head: &'a PageHead,
+    pub badge: Badge,
     pub cause: Option<&'a Cause>,
     /// What `cartwheel explore` lets the user change on its page.
     pub explorer: Option<serde_json::Value>,
@@ -83,7 +86,7 @@ pub fn write_run(
 ) -> io::Result<()> {
     let window = &format!("{}, seed {}", report.scenario, report.seed);
     let head = &PageHead::of_run(scenario, report);
-    Page { window, head, cause, explorer: None, recording }.write(out)
+    Page { window, head, badge: Badge::of_run(report), cause, explorer: None, recording }.write(out)
 }
 
 /// Writes the page for a recording, with the texts in `head`. `title` is the title of the browser window.
@@ -93,7 +96,8 @@ pub fn write_with_head(
     recording: &Recording,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    Page { window: title, head, cause: None, explorer: None, recording }.write(out)
+    Page { window: title, head, badge: Badge::of_head(head), cause: None, explorer: None, recording }
+        .write(out)
 }
 
 impl Page<'_> {

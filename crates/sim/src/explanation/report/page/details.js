@@ -68,11 +68,12 @@ function holdings() {
 }
 
 function showPlacement() {
-  const run = state.chosen?.run ?? state.runs[0];
+  const run = state.view === "ring" ? state.runs[state.runs.length - 1] : (state.chosen?.run ?? state.runs[0]);
+  const which = state.runs.length > 1 ? `In ${"AB"[state.runs.indexOf(run)]}, ` : "";
   const { ring, partition, homes = [], fallbacks = [] } = placeOfKey(run);
   byId("placement").hidden = !ring || partition === undefined;
   /** @param {number[]} lanes */
   const names = (lanes) => lanes.map((lane) => run.lanes[lane]).join(" ") || "none";
   byId("ring-says").textContent =
-    `${state.key} is in partition ${partition} of ${ring?.owners.length}. Primary replicas: ${names(homes)}. Fallbacks: ${names(fallbacks)}.`;
+    `${which}${state.key} is in partition ${partition} of ${ring?.owners.length}. Primary replicas: ${names(homes)}. Fallbacks: ${names(fallbacks)}.`;
 }

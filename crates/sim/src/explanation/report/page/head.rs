@@ -4,6 +4,7 @@ use cartwheel_check::{DivergedKey, Judge, Ruling};
 use serde::Serialize;
 
 use crate::explanation::report::text::faults::missed_fault;
+use crate::explanation::report::text::verdict;
 use crate::explanation::report::{Report, describe_copies};
 use crate::explanation::words::{counted, plural, seconds};
 use crate::internal::Scenario;
@@ -60,6 +61,35 @@ impl PageHead {
             expectations: report.expectations.iter().map(|found| (found.what.clone(), found.holds)).collect(),
             counters: report.counts().iter().map(|(counter, count)| (counter.name(), *count)).collect(),
         }
+    }
+}
+
+/// The result of a run at a glance.
+#[doc(hidden)]
+#[derive(Clone, Debug, Serialize)]
+pub struct Badge {
+    /// Whether the run is green and meets its expectations.
+    pub passes: bool,
+    /// The verdict as `cartwheel sim run` prints it, such as `green, but NOT as expected`.
+    pub label: String,
+    /// What went wrong, or else what was checked.
+    pub headline: String,
+}
+
+impl Badge {
+    pub fn of_run(report: &Report) -> Self {
+        let is_green = report.verdict == "green";
+        let missed = report.expectations.iter().find(|expectation| is_green && !expectation.holds);
+        Self {
+            passes: is_green && missed.is_none(),
+            label: verdict::label(report),
+            headline: missed
+                .map_or_else(|| verdict::headline(report), |missed| format!("{} expected", missed.what)),
+        }
+    }
+
+    pub(super) fn of_head(head: &PageHead) -> Self {
+        Self { passes: head.verdict == "green", label: head.verdict.clone(), headline: head.summary.clone() }
     }
 }
 

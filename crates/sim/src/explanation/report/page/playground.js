@@ -149,7 +149,17 @@ export function showReplay(pinned) {
       ? element("b", { class: "green" }, `✓ ${name} has replayed with the saved trace digest, ${expected}. `)
       : element("b", { class: "red" }, `✗ ${name} does not match: its trace digest is ${digests[index] ?? "missing"}, but ${expected} was saved. `);
   });
-  byId("replay").replaceChildren(...lines);
+  // A screen reader would announce each replacement.
+  if (byId("replay").textContent !== lines.map((line) => line.textContent).join("")) byId("replay").replaceChildren(...lines);
+}
+
+/** Shows a note whenever the form differs from the run. @param {Setup} running */
+function watchForm(running) {
+  const update = () => {
+    const isSame = JSON.stringify(setupOfForm()) === JSON.stringify(running);
+    byId("not-run").textContent = isSame ? "" : "Press Run to apply your changes. Until then, the link and a saved file have the previous run.";
+  };
+  ["input", "change"].forEach((name) => byId("setup").addEventListener(name, update));
 }
 
 /**
@@ -170,6 +180,7 @@ export async function openPlayground(pinned) {
   try {
     const setup = isPinned ? pinned.setup : await setupOfAddress(catalog);
     fillForm(catalog, setup);
+    watchForm(setupOfForm());
     byId("lessons").querySelector(`[data-name="${field("scenario").value}"]`)?.setAttribute("aria-pressed", "true");
     const { seed, seconds } = await simulators[0].ask({ name: "check", setup });
     field("seed").placeholder = seed;

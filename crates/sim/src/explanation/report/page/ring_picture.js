@@ -1,7 +1,7 @@
 // Draws the ring at one moment: its partitions, a key's preference list, what each node stores, and the
 // messages in flight.
 
-import { inFlight, isCut, labelOf, storedOn } from "./ring_story.js";
+import { inFlight, isCut, isPaused, labelOf, storedOn } from "./ring_story.js";
 
 /** @import { Story } from "./ring_story.js" */
 /** @import { Ring } from "./run.js" */
@@ -88,12 +88,13 @@ function drawPartitions({ run }, { owners }, partition) {
 function drawNode(story, lane, [x, y], time, { homes, fallbacks }) {
   const { run } = story;
   const isDown = run.downs.some(([node, from, until]) => node === lane && from <= time && (time < until || until >= run.end));
+  const halt = isDown ? "down" : isPaused(run, lane, time) ? "paused" : "";
   const role = homes.includes(lane) ? "primary" : fallbacks.includes(lane) ? "fallback" : "";
   const rank = role ? `${role} ${(role === "primary" ? homes : fallbacks).indexOf(lane) + 1}` : "";
   const { versions, siblings, hints, isInDoubt } = storedOn(story, lane, time);
   const count = siblings > 1 ? `${siblings} siblings` : "";
   const fits = versions.length <= VERSIONS_LENGTH_MAX;
-  const note = isDown ? "down" : isInDoubt ? "may be lost" : hints ? `hint for ${hints}` : fits ? count : "";
+  const note = halt || (isInDoubt ? "may be lost" : hints ? `hint for ${hints}` : fits ? count : "");
   return [
     svgCard([x, y], { class: `card ${role} ${isDown ? "down" : ""}`, style: role ? `stroke: ${colourOf(lane)}` : "" }),
     svg("text", { x, y: y - 19 }, svg("tspan", { class: "strong" }, run.lanes[lane]), svg("tspan", { class: "small" }, rank && ` ${rank}`)),

@@ -72,6 +72,8 @@ export function drawRing() {
   // A fault that is added now gets a whole number of microseconds, and must not lie ahead of the picture.
   if (!player.isPlaying) state.playhead = Math.round(state.playhead);
   byId("scene").replaceChildren(...drawScene(story, layout, state.playhead));
+  byId("ring-run").hidden = story.run === state.runs[0];
+  byId("ring-run").textContent = byId("title-b").textContent;
   const label = player.isPlaying ? "Pause " : "Play ";
   if (byId("play").firstChild?.textContent !== label) byId("play").replaceChildren(label, element("kbd", {}, "P"));
   byId("clock").textContent = seconds(Math.max(0, state.playhead));

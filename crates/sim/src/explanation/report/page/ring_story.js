@@ -129,6 +129,11 @@ export function isCut(run, one, other, time) {
   return active.some((fault) => fault.cuts.some((groups) => separates(groups, one, other) || separates(groups, other, one)));
 }
 
+/** @param {Run} run @param {number} lane @param {number} time */
+export function isPaused(run, lane, time) {
+  return run.faults.some((fault) => fault.at <= time && time < fault.until && fault.nodes.includes(lane) && /^n\d+ (pauses|is suspended)$/.test(fault.name));
+}
+
 /** The names of messages, in the words of the Dynamo paper. @type {Record<string, string>} */
 const MESSAGE_NAMES = {
   "answer": "response", "read-reply": "reply", "write-reply": "ack", "compare": "Merkle hashes", "differ": "these differ",

@@ -69,8 +69,9 @@ async function start() {
     views.push(drawRing, drawStrip, drawDiagrams, drawCharts, markSentence, showDetails, showWhatIf, showFilters);
     render();
     await restored;
-    views.push(writeAddress);
-    showReplay(data.playground?.pinned);
+    const compareDigests = () => showReplay(data.playground?.pinned);
+    views.push(writeAddress, compareDigests);
+    compareDigests();
   }
   document.body.dataset.ready = "";
 }

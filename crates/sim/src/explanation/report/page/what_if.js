@@ -10,8 +10,9 @@ import { badge, showWhy } from "./why.js";
 import { seconds } from "./words.js";
 
 /** @import { Cause, Packed } from "./run.js" */
+/** @import { Badge } from "./why.js" */
 /**
- * @typedef {{verdict: string, summary: string, digest: string, rows: [string, string][], lines: string[]}} Outcome
+ * @typedef {{badge: Badge, digest: string, rows: [string, string][], lines: string[]}} Outcome
  * @typedef {{faults: {name: string, at: number}[], outcome: Outcome}} Explorer
  * @typedef {{kind: "remove", fault: number} | {kind: "move", fault: number, at_us: number}
  *   | {kind: "crash" | "pause" | "cut", node: number, at_us: number, lasts_ms: number}
@@ -80,7 +81,8 @@ async function restoreChanges() {
   } catch {
     complain("The changes in the link are damaged, so this is the original run.");
   }
-  Object.assign(state, { spans, key, chosen: chosen ?? state.chosen });
+  // The ring has chosen a key in the meantime, if the address has none.
+  Object.assign(state, { spans, key: state.view === "ring" ? state.key : key, chosen: chosen ?? state.chosen });
   select();
 }
 
@@ -166,6 +168,7 @@ function showOutcome(outcome) {
   if (!explorer) return;
   const original = explorer.outcome;
   byId("comparison").hidden = !outcome;
+  document.body.toggleAttribute("data-compared", Boolean(outcome));
   byId("badges").replaceChildren(...(outcome ? [badge("A ", original), badge("B ", outcome)] : [badge("", original)]));
   if (!outcome) return;
   byId("title-b").textContent = `B · ${outcome.lines.join("; ")}`;

@@ -7,12 +7,15 @@ import { state } from "./state.js";
 import { counted, duration, seconds } from "./words.js";
 
 /**
+ * @typedef {{passes: boolean, label: string, headline: string}} Badge
+ *
  * @typedef {object} Head The texts of `head.rs`.
  * @property {string} title
  * @property {string} about
  * @property {string} facts
  * @property {string} verdict
  * @property {string} summary
+ * @property {Badge} badge
  * @property {[string, string, string][]} guarantees
  * @property {[string, string[]][]} notes
  * @property {[string, string[]][]} findings
@@ -21,9 +24,9 @@ import { counted, duration, seconds } from "./words.js";
  * @property {[string, number][]} counters
  */
 
-/** @param {string} prefix @param {{verdict: string, summary: string}} head */
-export const badge = (prefix, { verdict, summary }) =>
-  element("span", { class: `badge ${verdict}` }, `${prefix}${verdict === "green" ? "✓" : "✗"} ${summary.split(/, (?=all replicas agree.|broken)/)[0]}`);
+/** @param {string} prefix @param {{badge: Badge}} run */
+export const badge = (prefix, { badge: { passes, headline } }) =>
+  element("span", { class: `badge ${passes ? "green" : "red"}` }, `${prefix}${passes ? "✓" : "✗"} ${headline}`);
 
 /** @param {Head} head */
 export function showHead(head) {
@@ -38,7 +41,7 @@ export function showHead(head) {
   const expectations = head.expectations.filter(([what]) => !what.includes(" broken: ")).map(([what, holds]) => `${holds ? "✓" : "✗"} ${what}`);
   const findings = head.findings.flatMap(([title, lines]) => [element("p", {}, element("b", {}, title)), list(lines)]);
   byId("verdict").append(
-    element("h2", {}, "Verdict: ", element("b", { class: head.verdict }, head.verdict)),
+    element("h2", {}, "Verdict: ", element("b", { class: head.badge.passes ? "green" : "red" }, head.badge.label)),
     element("p", {}, `${head.summary.replace(/^all /, "All ")}.`),
     rulings.length ? folded("Guarantees", list(rulings), !hasCause) : "",
     hasCause ? folded("All violations", element("div", {}, ...findings)) : element("div", {}, ...findings),

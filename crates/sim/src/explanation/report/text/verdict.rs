@@ -15,17 +15,21 @@ const EXEMPT_LOSSES: [Exemption; 3] =
 
 /// Returns the verdict row, and a row for each unmet expectation that no failed check accounts for.
 pub fn verdict(report: &Report) -> Vec<String> {
-    let is_green = report.verdict == "green";
-    let remark = match (is_green, report.expectations_hold) {
-        (true, false) => ", but NOT as expected",
-        (false, true) => ", as the scenario expects",
-        _ => "",
-    };
-    let mut rows = vec![row("verdict", format!("{}{remark}: {}", report.verdict, headline(report)))];
+    let mut rows = vec![row("verdict", format!("{}: {}", label(report), headline(report)))];
     let missed =
         report.expectations.iter().filter(|expected| !expected.holds && !expected.restates_a_check());
     rows.extend(missed.map(|expected| row("expectation", format!("FAILS  {}", expected.what))));
     rows
+}
+
+/// Returns the verdict's colour, with a remark if the expectations say otherwise.
+pub fn label(report: &Report) -> String {
+    let remark = match (report.verdict == "green", report.expectations_hold) {
+        (true, false) => ", but NOT as expected",
+        (false, true) => ", as the scenario expects",
+        _ => "",
+    };
+    format!("{}{remark}", report.verdict)
 }
 
 /// Returns the name of the failed check that the verdict describes.
@@ -37,7 +41,8 @@ pub(super) fn leading_check(report: &Report) -> Option<String> {
         .map(|failure| failure.check(report))
 }
 
-fn headline(report: &Report) -> String {
+/// Returns the most serious finding, or else the summary.
+pub fn headline(report: &Report) -> String {
     let symptom = cause::symptom(report).filter(|_| Failure::of(report) != Some(Failure::NotLinearizable));
     let Some(symptom) = symptom else { return report.summary() };
     if symptom == Symptom::LostWrite {
