@@ -82,7 +82,6 @@ impl Explorer {
         use_page(&Page {
             window: &format!("{}, seed {}", report.scenario, report.seed),
             head: &PageHead::of_run(scenario, report),
-            badge: Badge::of_run(report),
             cause: Cause::of_recording(report, &recording).filter(|_| !scenario.has_leader()).as_ref(),
             explorer: Some(json!({ "faults": faults, "outcome": outcome(report, &[]) })),
             recording: &recording,

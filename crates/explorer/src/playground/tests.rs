@@ -30,7 +30,7 @@ fn a_missed_minimum_is_a_failure_until_a_change_meets_it() {
     // The node now crashes after the only write, so the expected hint is never stored.
     let setup = Setup { text: lesson.replace("900ms", "3s"), ..Setup::default() };
     let playground = &mut Playground::default();
-    let badge = &ask(playground, "open", &setup, &json!({}))["ok"]["head"]["badge"];
+    let badge = &ask(playground, "open", &setup, &json!({}))["ok"]["head"]["explorer"]["outcome"]["badge"];
     assert_eq!((&badge["passes"], &badge["label"]), (&json!(false), &json!("green, but NOT as expected")));
     assert_eq!(ask(playground, "seed", &setup, &json!({}))["ok"], true);
     for (at_us, stores_hint) in [(900_000, true), (4_900_000, false)] {

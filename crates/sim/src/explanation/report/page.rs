@@ -67,12 +67,19 @@ pub struct Page<'a> {
     pub window: &'a str,
     #[serde(flatten)]
     pub head: &'a PageHead,
-    pub badge: Badge,
     pub cause: Option<&'a Cause>,
     /// What `cartwheel explore` lets the user change on its page.
     pub explorer: Option<serde_json::Value>,
     #[serde(skip)]
     pub recording: &'a Recording,
+}
+
+/// [`Page`] is released, so it cannot get more fields.
+#[derive(Serialize)]
+struct PageData<'a> {
+    #[serde(flatten)]
+    page: &'a Page<'a>,
+    badge: &'a Badge,
 }
 
 /// Writes the page for a simulated run. The page opens at `cause`, if there is one.
@@ -86,7 +93,7 @@ pub fn write_run(
 ) -> io::Result<()> {
     let window = &format!("{}, seed {}", report.scenario, report.seed);
     let head = &PageHead::of_run(scenario, report);
-    Page { window, head, badge: Badge::of_run(report), cause, explorer: None, recording }.write(out)
+    Page { window, head, cause, explorer: None, recording }.write_with_badge(&Badge::of_run(report), out)
 }
 
 /// Writes the page for a recording, with the texts in `head`. `title` is the title of the browser window.
@@ -96,17 +103,21 @@ pub fn write_with_head(
     recording: &Recording,
     out: &mut dyn Write,
 ) -> io::Result<()> {
-    Page { window: title, head, badge: Badge::of_head(head), cause: None, explorer: None, recording }
-        .write(out)
+    Page { window: title, head, cause: None, explorer: None, recording }.write(out)
 }
 
 impl Page<'_> {
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.write_with_badge(&Badge::of_head(self.head), out)
+    }
+
+    fn write_with_badge(&self, badge: &Badge, out: &mut dyn Write) -> io::Result<()> {
+        let data = PageData { page: self, badge };
         let events = miniz_oxide::deflate::compress_to_vec_zlib(
             events_json(self.recording).as_bytes(),
             COMPRESSION_LEVEL,
         );
-        out.write_all(with_payload(self.window, self, &BASE64_STANDARD.encode(events)).as_bytes())
+        out.write_all(with_payload(self.window, &data, &BASE64_STANDARD.encode(events)).as_bytes())
     }
 }
 

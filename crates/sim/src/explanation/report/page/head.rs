@@ -67,6 +67,7 @@ impl PageHead {
 /// The result of a run at a glance.
 #[doc(hidden)]
 #[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
 pub struct Badge {
     /// Whether the run is green and meets its expectations.
     pub passes: bool,

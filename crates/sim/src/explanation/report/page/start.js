@@ -58,7 +58,7 @@ async function start() {
     chooseKey("");
     fit();
     readAddress();
-    showHead(head);
+    showHead({ ...head, badge: (head.explorer?.outcome ?? head).badge });
     showWhy();
     createCharts();
     const restored = head.explorer && startExplorer(head.explorer);
