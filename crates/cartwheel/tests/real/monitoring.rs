@@ -23,7 +23,10 @@ fn metrics(cluster: &Cluster, node: usize) -> BTreeMap<String, f64> {
 #[test]
 #[ignore = "second tier: slow"]
 fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
+    const DROPPED: &str = r#"cartwheel_peer_dropped_messages_total{peer="n2"}"#;
     let mut cluster = Cluster::of_three();
+    // n1 may have served before n2 was listening.
+    let dropped_at_start = metrics(&cluster, 0)[DROPPED];
     let path = "/buckets/b/keys/k";
     assert_eq!(get(cluster.http(0), path).expect("answered").status, 404);
     for value in ["milk", "bread"] {
@@ -55,7 +58,7 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
         ("cartwheel_boot", 1.0),
         ("cartwheel_sibling_reads_total", 1.0),
         ("cartwheel_sloppy_writes_total", 0.0),
-        (r#"cartwheel_peer_dropped_messages_total{peer="n2"}"#, 0.0),
+        (DROPPED, dropped_at_start),
         (r#"cartwheel_member_info{status="member",ring="#, 1.0),
     ] {
         let found = measured.iter().find(|(known, _)| known.starts_with(name));
@@ -92,6 +95,7 @@ fn requests_are_counted_in_the_metrics_of_prometheus_and_of_riak() {
             + failed(r#"cartwheel_requests_total{operation="put",outcome="timeout"}"#)
             >= 1.0
     });
+    wait_until("messages to a dead peer are counted", || metrics(&cluster, 0)[DROPPED] > dropped_at_start);
 }
 
 #[test]
