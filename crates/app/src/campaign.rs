@@ -5,7 +5,7 @@ mod progress;
 mod saved;
 mod seeds;
 mod summary;
-mod verdict;
+pub mod verdict;
 mod why;
 
 use std::fmt;
@@ -154,7 +154,7 @@ fn check_visits(subject: &dyn Subject) -> Result<(), String> {
 }
 
 /// Validates `scenario` against the application, and returns the application's bucket types.
-fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Props)>, String> {
+pub fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Props)>, String> {
     let visits = &subject.definition().visits;
     if let Some(unknown) = scenario.app_visit.iter().find(|visit| !visits.contains(&visit.name)) {
         let name = &unknown.name;

@@ -38,6 +38,9 @@ mod campaign;
 mod clocks;
 mod gateway;
 mod hostile;
+#[cfg(feature = "rust")]
+#[doc(hidden)]
+pub mod internal;
 mod met;
 #[doc(hidden)]
 pub mod process;

@@ -2,7 +2,7 @@
 
 mod crashes;
 mod executor;
-mod panics;
+pub(crate) mod panics;
 mod place;
 mod visit;
 mod world;

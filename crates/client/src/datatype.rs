@@ -69,6 +69,7 @@ pub struct DataType<K: Kind> {
     is_fetched: bool,
     pending: K::Ops,
     pending_id: Option<RequestId>,
+    sends_context: bool,
     /// The last ID that the program set, and the context of that update. With a newer context, a retry would
     /// also remove what was added in between.
     last_named: Option<(RequestId, Option<Bytes>)>,
@@ -134,6 +135,7 @@ impl<K: Kind> DataType<K> {
             is_fetched: false,
             pending: K::Ops::default(),
             pending_id: None,
+            sends_context: true,
             last_named: None,
             unconfirmed: None,
             message: Options::default(),
@@ -175,6 +177,15 @@ impl<K: Kind> DataType<K> {
         self.pending = K::Ops::default();
         self.pending_id = None;
         self.unconfirmed = None;
+    }
+
+    /// Sends operations without a context, which saves the read before a removal.
+    ///
+    /// A removal then affects whatever the node finds, including other clients' additions that this handle has
+    /// not seen. It fails with [`Error::NotPresent`] if there is nothing to remove.
+    #[must_use]
+    pub fn without_context(self) -> Self {
+        Self { sends_context: false, ..self }
     }
 
     setters! {
@@ -284,6 +295,9 @@ impl<K: Kind> DataType<K> {
     }
 
     async fn context_for_pending(&mut self, client: &Client) -> Result<Option<Bytes>, Error> {
+        if !self.sends_context {
+            return Ok(None);
+        }
         if let Some((id, context)) = &self.last_named
             && self.pending_id == Some(*id)
         {

@@ -60,6 +60,21 @@ impl NodeConfig {
         }
     }
 
+    /// Returns `base` with the defaults of a production node, which the simulator's real defaults share.
+    #[doc(hidden)]
+    pub fn for_production(mut base: Config) -> Self {
+        base.expiry_interval = Some(Duration::from_secs(1));
+        base.reap_after = base.reap_after.max(Some(base.request_timeout));
+        base.siblings_bytes_max = Some(16 << 20);
+        Self {
+            // Peers redial an unresponsive member at least every two seconds. A request that arrives during
+            // this wait still succeeds, because the default request timeout is longer.
+            founding_wait: Duration::from_millis(4_500),
+            tombstone_retention: Some(Duration::from_hours(7 * 24)),
+            ..Self::from(base)
+        }
+    }
+
     /// Only the simulator lowers these limits.
     #[doc(hidden)]
     pub fn set_reap_limits(&mut self, limits: ReapLimits) {

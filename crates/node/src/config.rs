@@ -39,10 +39,6 @@ use crate::health::Health;
 use crate::peers::contact::Addresses;
 use crate::planted_bugs::PlantedBug;
 
-/// Peers redial an unresponsive member at least every two seconds. A request that arrives during this wait
-/// still succeeds, because the default request timeout is longer.
-const FOUNDING_WAIT: Duration = Duration::from_millis(4_500);
-
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadPolicySetting {
@@ -331,13 +327,10 @@ impl ConfigFile {
         Ok(Addresses { peer, http, https })
     }
 
-    /// Returns twice the maximum value size, clamped. The lower bound corresponds to the default
-    /// `body_bytes_max`. The upper bound exists because partitioned nodes may each accept this much, and all
-    /// of it must later fit into one record.
-    fn siblings_bytes_default(&self) -> u64 {
-        const MIN: u64 = 16 << 20;
-        const MAX: u64 = 48 << 20;
-        (2 * u64::from(self.body_bytes_max)).clamp(MIN, MAX)
+    /// Returns room for two values of the maximum size. The upper bound exists because partitioned nodes may
+    /// each accept this much, and all of it must later fit into one record.
+    fn bytes_of_two_siblings(&self) -> u64 {
+        (2 * u64::from(self.body_bytes_max)).min(48 << 20)
     }
 
     fn core(&self, ring: Ring) -> Result<NodeConfig, ConfigError> {
@@ -367,11 +360,9 @@ impl ConfigFile {
         ] {
             *setting = value.map_or(*setting, Duration::from_millis);
         }
-        core.expiry_interval = Some(Duration::from_secs(1));
-        core.reap_after = core.reap_after.max(Some(core.request_timeout));
-        let mut core = NodeConfig::from(core);
-        core.tombstone_retention = self.reap_after_ms.is_none().then_some(Duration::from_hours(7 * 24));
-        core.founding_wait = self.founding_wait_ms.map_or(FOUNDING_WAIT, Duration::from_millis);
+        let mut core = NodeConfig::for_production(core);
+        core.tombstone_retention.take_if(|_| self.reap_after_ms.is_some());
+        core.founding_wait = self.founding_wait_ms.map_or(core.founding_wait, Duration::from_millis);
         core.fallbacks_fill_reads = self.fallbacks_fill_reads.unwrap_or(core.fallbacks_fill_reads);
         for (value, setting) in [
             (self.storage_wait_max_ms, &mut core.storage_wait_max),
@@ -394,7 +385,8 @@ impl ConfigFile {
         core.background_pause_factor = self.background_pause_factor.unwrap_or(core.background_pause_factor);
         core.handoff_batch_max = self.handoff_batch_max.unwrap_or(core.handoff_batch_max);
         core.hint_bytes_max = self.hint_bytes_max.unwrap_or(core.hint_bytes_max);
-        core.siblings_bytes_max = Some(self.siblings_bytes_max.unwrap_or(self.siblings_bytes_default()));
+        core.siblings_bytes_max =
+            self.siblings_bytes_max.or(core.siblings_bytes_max.max(Some(self.bytes_of_two_siblings())));
         core.data_type_bytes_max = self.data_type_bytes_max.or(core.data_type_bytes_max);
         core.past_entries_max = self.past_entries_max.unwrap_or(core.past_entries_max);
         core.suspect_after = self.suspect_after.unwrap_or(core.suspect_after);

@@ -22,7 +22,7 @@ pub type Ignored = BTreeMap<String, &'static str>;
 const PLAYED: [(&str, &str, &str); 5] = [
     (
         "cluster",
-        "nodes spares partitions n old_ring zones weights homes r w read_policy hedge_after request_timeout replica_timeout \
+        "defaults nodes spares partitions n old_ring zones weights homes r w read_policy hedge_after request_timeout replica_timeout \
          fallbacks_fill_reads founding_wait storage_wait_max suspect_after hint_interval hint_bytes_max siblings_bytes_max \
          past_entries_max anti_entropy_interval swim_interval gossip_interval reap_after tombstone_retention replication \
          background_latency_target background_window background_rate_min background_rate_max background_pause_factor",

@@ -4,6 +4,7 @@ mod application;
 mod checks;
 mod connections;
 pub(crate) mod counter;
+mod defaults;
 pub(crate) mod expect;
 mod expiry;
 pub(crate) mod faults;
@@ -44,6 +45,8 @@ pub use crate::compat::scenario::{Scenario, ScenarioFile};
 
 #[doc(hidden)]
 pub use application::AppVisit;
+#[doc(hidden)]
+pub use defaults::Defaults;
 #[doc(hidden)]
 pub use expiry::ExpirySpec;
 #[doc(hidden)]

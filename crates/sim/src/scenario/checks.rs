@@ -307,6 +307,7 @@ impl Scenario {
             }
             Fault::Reshare { weight, .. } => check_nonzero(".reshare.weight", (*weight).into())?,
             Fault::LateLink { percent, .. } => check_range(".late_link.percent", *percent, 1..=100, None)?,
+            Fault::NarrowLink { kib, .. } => check_nonzero(".narrow_link.kib", (*kib).into())?,
             Fault::SlowNode { factor, .. } => check_nonzero(".slow_node.factor", (*factor).into())?,
             Fault::ReadErrors { one_in: 0, .. } | Fault::WriteErrors { one_in: 0, .. } => {
                 return wrong("", "one_in 0; allowed: 1 or more".into());

@@ -162,6 +162,8 @@ pub enum Counter {
     QueueOverflows,
     /// The nemesis injected a fault because a rare protocol state had just been entered.
     CoincidingFaults,
+    /// A fault limited the bandwidth of some links.
+    NarrowLinks,
 }
 
 impl Counter {
@@ -217,6 +219,7 @@ impl Counter {
         Self::Cancellations,
         Self::AimedFaults,
         Self::CoincidingFaults,
+        Self::NarrowLinks,
     ];
 
     /// Returns the name of the counter in scenario files and reports.

@@ -63,6 +63,8 @@ pub enum Fault {
     SlowNode { at: Span, lasts: Span, node: u32, factor: u32 },
     /// `percent` of the messages are delayed by `by` on average, as on a connection that has to retransmit.
     LateLink { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32>, percent: u32, by: Span },
+    /// The links from the nodes in `from` to those in `to` carry only `kib` KiB per second.
+    NarrowLink { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32>, kib: u32 },
     /// The process is paused while its clocks keep running, as after `SIGSTOP`. Messages to it are queued
     /// until it resumes.
     Pause { at: Span, lasts: Span, node: u32 },
@@ -346,6 +348,7 @@ impl Fault {
             | Self::RollingRestart { at, lasts, .. }
             | Self::LyingSync { at, lasts, .. }
             | Self::LateLink { at, lasts, .. }
+            | Self::NarrowLink { at, lasts, .. }
             | Self::DamageDisk { at, lasts, .. }
             | Self::SyncErrors { at, lasts, .. }
             | Self::ReadErrors { at, lasts, .. }
@@ -502,7 +505,8 @@ impl Fault {
             Self::Partition { side, .. } | Self::Flapping { side, .. } => list(side),
             Self::OneWay { from, to, .. }
             | Self::DropAcks { from, to, .. }
-            | Self::LateLink { from, to, .. } => list(from) && list(to),
+            | Self::LateLink { from, to, .. }
+            | Self::NarrowLink { from, to, .. } => list(from) && list(to),
             Self::PartialPartition { pairs, .. } => {
                 let renamed = |[one, other]: &[u32; 2]| Some([rename(*one)?, rename(*other)?]);
                 *pairs = pairs.iter().filter_map(renamed).collect();

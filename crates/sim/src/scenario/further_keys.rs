@@ -93,6 +93,8 @@ pub struct FurtherWorkloadKeys {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FurtherClusterKeys {
+    /// The source of the settings that the file does not state. Defaults to `simulator`.
+    pub defaults: Option<super::Defaults>,
     /// Whether fallbacks without the key count towards the quorum of a get whose other homes are unreachable
     /// (a sloppy read). Defaults to `true`.
     pub fallbacks_fill_reads: Option<bool>,
@@ -164,6 +166,7 @@ impl FurtherClusterKeys {
 impl FurtherKeys {
     /// Every additional key, with its section. The parser rejects a key that is missing here.
     pub(super) const PATHS: &[(&str, &str)] = &[
+        ("cluster", "defaults"),
         ("cluster", "fallbacks_fill_reads"),
         ("cluster", "storage_wait_max"),
         ("cluster", "tombstone_retention"),

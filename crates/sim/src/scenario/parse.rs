@@ -79,7 +79,7 @@ impl Scenario {
         let (scenario, further): (Self, _) = cartwheel_toml::parse_split(text, FurtherKeys::PATHS, &defaults)
             .map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))?;
         let origin = Origin::read(text, scenario.seed.unwrap_or(1));
-        let scenario = Self { further, origin, ..scenario }.checked(file, text)?;
+        let scenario = Self { further, origin, ..scenario }.with_defaults(text).checked(file, text)?;
         let checked = scenario
             .check_names()
             .and_then(|()| scenario.check_load())

@@ -11,7 +11,7 @@ const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", 
 impl Scenario {
     /// Returns the scenario as TOML. Parsing it yields the same scenario, except for `museum`.
     pub fn to_file(&self) -> String {
-        self.text(&self.default_values())
+        self.text(&self.default_values(&[]))
     }
 
     /// Like [`Self::to_file`], but includes the settings that have their default value.
@@ -36,6 +36,12 @@ impl Scenario {
                 values.extend(keys);
             }
         }
+        if self.has_real_defaults()
+            && let Some(Value::Table(cluster)) = whole.get_mut("cluster")
+        {
+            // The released serialization omits this 0, which is not a real node's default.
+            cluster.entry("background_pause_factor").or_insert(Value::Integer(0));
+        }
         let mut text = String::new();
         for key in ["name", "about", "seed", "duration", "settle", "rest", "judge_every"] {
             let seed = self.seed.filter(|_| key == "seed").map(|seed| seed.to_string());
@@ -59,8 +65,9 @@ impl Scenario {
         text
     }
 
-    /// Returns the values that a file has if it contains only the required settings.
-    pub(super) fn default_values(&self) -> Table {
+    /// Returns the values that a file has if it contains only the required settings. `real_keys` default to
+    /// those of a real node in any case.
+    pub(super) fn default_values(&self, real_keys: &[&str]) -> Table {
         let minimum = format!(
             "name = \"\"\nabout = \"\"\nduration = \"1s\"\nsettle = \"1s\"\ncluster = {{ nodes = {} }}\n\
              workload.{} = {{ clients = 1, {} = 1, rate = 1{} }}",
@@ -73,9 +80,10 @@ impl Scenario {
                 _ => "",
             },
         );
+        let Ok(mut minimum) = cartwheel_toml::parse::<Self>(&minimum) else { return Table::new() };
+        minimum.cluster.adopt_real(|key| self.has_real_defaults() || real_keys.contains(&key));
         // The required settings have no default, so they are always written.
-        let mut defaults =
-            cartwheel_toml::parse(&minimum).map(|defaults| table(&defaults)).unwrap_or_default();
+        let mut defaults = table(&minimum);
         let workload =
             defaults.get_mut("workload").and_then(|kinds| kinds.get_mut(self.workload.kind.name()));
         if let Some(Value::Table(workload)) = workload {

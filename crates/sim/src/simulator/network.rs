@@ -71,6 +71,8 @@ pub enum LinkFault {
     Slow(u32),
     /// Delays a percentage of the messages, by `by_ns` nanoseconds on average.
     Late { percent: u32, by_ns: u64 },
+    /// Limits the bandwidth to this many KiB per second.
+    Narrow(u32),
 }
 
 /// A leg of a request. The first four have the latencies of [`NetworkSpec::wars`], in that order.
@@ -193,9 +195,8 @@ impl Network {
         let late_by = if self.is_healed { 0 } else { late_by };
         self.duplicated += u64::from(is_doubled);
         self.delayed += u64::from(late_by > 0);
-        // A healed network has unlimited bandwidth.
-        let is_limited = self.spec.bandwidth_kib > 0 && !self.is_healed;
-        let queued_ns = if is_limited { self.transmit(now_ns, (from, to), bytes()) } else { 0 };
+        let queued_ns =
+            self.bandwidth_kib((from, to)).map_or(0, |kib| self.transmit(now_ns, (from, to), bytes(), kib));
         let mut first = first.saturating_mul(slowness).saturating_add(late_by).saturating_add(queued_ns);
         let mut second = second.saturating_mul(slowness);
         if let Some(last_ns) = self.last_arrival_ns.get_mut(from.position() * self.nodes + to.position()) {
@@ -233,11 +234,20 @@ impl Network {
             .map(|link| self.faults.get(&link).is_some_and(|faults| faults.contains(&LinkFault::Cut)))
     }
 
+    /// Returns the KiB per second that a link carries now, or `None` if there is no limit.
+    fn bandwidth_kib(&self, ends: (NodeIndex, NodeIndex)) -> Option<u64> {
+        let of_faults = self.faults_of(ends).iter().filter_map(|fault| match fault {
+            LinkFault::Narrow(kib) => Some(u64::from(*kib)),
+            _ => None,
+        });
+        of_faults.chain([self.spec.bandwidth_kib]).filter(|kib| *kib > 0 && !self.is_healed).min()
+    }
+
     /// Queues a message on a link with limited bandwidth. Returns the time until it is transmitted, in
     /// nanoseconds.
-    fn transmit(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), bytes: u64) -> u64 {
+    fn transmit(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), bytes: u64, kib: u64) -> u64 {
         let free_at_ns = &mut self.free_at_ns[from.position() * self.nodes + to.position()];
-        let transmission_ns = bytes.saturating_mul(1_000_000_000) / (self.spec.bandwidth_kib * 1_024);
+        let transmission_ns = bytes.saturating_mul(1_000_000_000) / (kib * 1_024);
         *free_at_ns = (*free_at_ns).max(now_ns).saturating_add(transmission_ns);
         *free_at_ns - now_ns
     }
@@ -326,7 +336,7 @@ impl LinkFault {
         match self {
             Self::Cut => true,
             Self::AcksDropped => matches!(leg, Leg::Ack | Leg::Response),
-            Self::Slow(_) | Self::Late { .. } => false,
+            Self::Slow(_) | Self::Narrow(_) | Self::Late { .. } => false,
         }
     }
 

@@ -307,7 +307,9 @@ fn delay<'a>(trail: &'a Trail, sent: &Event) -> Option<&'a Event> {
     let Some(Lane::Node(other)) = sent.peer() else { return None };
     trail.lasting_fault(sent, |fault| match fault {
         Fault::SlowNode { node, .. } => [one + 1, other + 1].contains(node),
-        Fault::LateLink { from, to, .. } => from.contains(&(one + 1)) && to.contains(&(other + 1)),
+        Fault::LateLink { from, to, .. } | Fault::NarrowLink { from, to, .. } => {
+            from.contains(&(one + 1)) && to.contains(&(other + 1))
+        }
         _ => false,
     })
 }

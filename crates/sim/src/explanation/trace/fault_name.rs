@@ -33,6 +33,9 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::LateLink { from, to, .. } => {
             format!("messages from {} to {} are late", names(from), names(to))
         }
+        Fault::NarrowLink { from, to, .. } => {
+            format!("the links from {} to {} are narrow", names(from), names(to))
+        }
         Fault::Pause { .. } => format!("{node} pauses"),
         Fault::Suspend { .. } => format!("{node} is suspended"),
         Fault::CrashLoop { .. } => format!("{node} crashes repeatedly"),

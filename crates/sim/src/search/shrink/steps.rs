@@ -443,12 +443,13 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
 }
 
 pub(super) fn reset_settings(search: &mut Search<'_>, defaults: fn(u32) -> ClusterSpec) {
-    let usual = defaults(search.best.cluster.nodes);
+    let mut usual = defaults(search.best.cluster.nodes);
+    usual.adopt_real(|_| search.best.has_real_defaults());
     let settings: [&dyn Fn(&mut Scenario); 25] = [
         &|scenario| {
             let ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, .. } = scenario.cluster;
             scenario.cluster =
-                ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, ..defaults(nodes) };
+                ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, ..usual.clone() };
         },
         &|scenario| scenario.cluster.old_ring = false,
         &|scenario| {

@@ -80,6 +80,7 @@ impl Simulator<'_> {
             | Fault::PartialPartition { .. }
             | Fault::DropAcks { .. }
             | Fault::LateLink { .. }
+            | Fault::NarrowLink { .. }
             | Fault::SlowNode { .. }
             | Fault::OneWay { .. }
             | Fault::PowerCut { .. } => self.inject_common_fault(fault),

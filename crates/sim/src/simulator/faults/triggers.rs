@@ -122,8 +122,12 @@ fn trigger_of(node: NodeId, output: &Output) -> Option<Trigger> {
         Output::Reply(reply) => reply.result.as_ref().ok()?.dot.map(|_| Trigger::Responded),
         Output::Send { message, .. } => match message {
             Message::Replica(message) => message.acknowledges().map(|_| Trigger::Acknowledged),
-            Message::Forward(ForwardMessage::Request { .. }) => Some(Trigger::Forwarded),
-            Message::Forward(ForwardMessage::Accepted { .. }) => Some(Trigger::Accepted),
+            Message::Forward(ForwardMessage::Request { .. } | ForwardMessage::Proceed { .. }) => {
+                Some(Trigger::Forwarded)
+            }
+            Message::Forward(ForwardMessage::Accepted { .. } | ForwardMessage::Ready { .. }) => {
+                Some(Trigger::Accepted)
+            }
             Message::Forward(ForwardMessage::Reply { result: Ok(_), .. }) => Some(Trigger::Responded),
             Message::Reap(ReapMessage::Agree { keys, .. }) if !keys.is_empty() => Some(Trigger::Agreed),
             Message::Membership(MembershipMessage::State { cluster, .. }) => {

@@ -51,6 +51,9 @@ impl LinkFailure {
                 lasts,
                 between(from, to),
             ),
+            Fault::NarrowLink { lasts, from, to, kib, .. } => {
+                (Counter::NarrowLinks, LinkFault::Narrow(*kib), lasts, between(from, to))
+            }
             _ => return None,
         };
         Some(Self { counter, effect, lasts_ns: lasts.ns(), links })

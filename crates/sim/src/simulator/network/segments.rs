@@ -65,9 +65,9 @@ impl Network {
         }
         let mut segment =
             Segment { queued_ns: 0, transmission_ns: 0, latency_ns: latency_ns + late_by, is_reset };
-        if self.spec.bandwidth_kib > 0 {
-            segment.queued_ns = self.transmit(now_ns, ends, 0);
-            segment.transmission_ns = self.transmit(now_ns, ends, bytes) - segment.queued_ns;
+        if let Some(kib) = self.bandwidth_kib(ends) {
+            segment.queued_ns = self.transmit(now_ns, ends, 0, kib);
+            segment.transmission_ns = self.transmit(now_ns, ends, bytes, kib) - segment.queued_ns;
         }
         segment
     }
@@ -114,7 +114,7 @@ impl Network {
         self.outages.on_disruption(ends, period);
     }
 
-    fn faults_of(&self, ends: Ends) -> &[LinkFault] {
+    pub(super) fn faults_of(&self, ends: Ends) -> &[LinkFault] {
         self.faults.get(&ends).map_or(&[], Vec::as_slice)
     }
 }

@@ -206,6 +206,16 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
 
 fn base_config(scenario: &Scenario, ring: Ring) -> Config {
     let cluster = &scenario.cluster;
+    // A scenario has no keys for these settings.
+    let mut implied = Config::new(NodeId(1), ring);
+    if scenario.has_real_defaults() {
+        implied = NodeConfig::for_production(implied).base;
+    } else {
+        implied.probe_interval = cluster.hint_interval.duration();
+        implied.handoff_interval = cluster.hint_interval.duration();
+        implied.start_wait = cluster.gossip_interval.duration();
+        implied.expiry_interval = scenario.expiry.as_ref().map(|_| EXPIRY_INTERVAL);
+    }
     Config {
         founders: (1..=u64::from(cluster.nodes)).map(NodeId).collect(),
         shares: scenario.founders_shares(),
@@ -218,7 +228,6 @@ fn base_config(scenario: &Scenario, ring: Ring) -> Config {
         replica_timeout: cluster.replica_timeout.duration(),
         forward_timeout: cluster.replica_timeout.duration(),
         suspect_after: cluster.suspect_after,
-        probe_interval: cluster.hint_interval.duration(),
         hint_interval: cluster.hint_interval.duration(),
         anti_entropy_interval: cluster.anti_entropy_interval.duration(),
         past_entries_max: cluster.past_entries_max,
@@ -228,9 +237,6 @@ fn base_config(scenario: &Scenario, ring: Ring) -> Config {
         digest_reply_bytes_min: Some(cluster.digest_reply_bytes_min.into()),
         swim_interval: cluster.swim_interval.duration(),
         gossip_interval: cluster.gossip_interval.duration(),
-        start_wait: cluster.gossip_interval.duration(),
-        handoff_interval: cluster.hint_interval.duration(),
-        expiry_interval: scenario.expiry.as_ref().map(|_| EXPIRY_INTERVAL),
         reap_after: (!cluster.reap_after.is_zero()).then(|| cluster.reap_after.duration()),
         background_latency_target: cluster.background_latency_target.0.map(Span::duration),
         background_window: cluster.background_window.duration(),
@@ -243,7 +249,7 @@ fn base_config(scenario: &Scenario, ring: Ring) -> Config {
             hints: cluster.hints,
         },
         flaw: scenario.flaw,
-        ..Config::new(NodeId(1), ring)
+        ..implied
     }
 }
 

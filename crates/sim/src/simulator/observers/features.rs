@@ -91,7 +91,8 @@ impl Features {
             | Fault::PartialPartition { lasts, .. }
             | Fault::OneWay { lasts, .. }
             | Fault::DropAcks { lasts, .. }
-            | Fault::LateLink { lasts, .. } => {
+            | Fault::LateLink { lasts, .. }
+            | Fault::NarrowLink { lasts, .. } => {
                 self.note_until(Feature::BadLink, now_ns.saturating_add(lasts.ns()));
             }
             Fault::ReadErrors { lasts, .. }

@@ -1,0 +1,130 @@
+//! `cluster.defaults`, which gives a scenario the settings of a real node.
+
+use std::time::Duration;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::{Config, NodeConfig};
+use serde::{Deserialize, Serialize};
+
+use super::{ClusterSpec, QuorumSpec, Span, TargetSpec};
+use crate::internal::Scenario;
+
+/// The source of the settings that a scenario does not state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Defaults {
+    /// Short timeouts and intervals, so that much happens in a short run.
+    Simulator,
+    /// The settings and peer links of `cartwheel serve`.
+    Real,
+}
+
+fn real_node() -> NodeConfig {
+    let ring = Ring::new(&[NodeId(1)], 64, 1).expect("one node makes a ring");
+    NodeConfig::for_production(Config::new(NodeId(1), ring))
+}
+
+fn span(duration: Duration) -> Span {
+    Span::from_ns(duration.as_nanos() as u64)
+}
+
+impl ClusterSpec {
+    /// Replaces the settings whose keys are selected with those of a real node.
+    pub(crate) fn adopt_real(&mut self, is_selected: impl Fn(&str) -> bool) {
+        let real = real_node();
+        macro_rules! adopt {
+            ($($key:ident: $value:expr,)*) => {$(
+                if is_selected(stringify!($key)) {
+                    self.$key = $value;
+                }
+            )*};
+        }
+        adopt! {
+            n: real.n,
+            r: QuorumSpec(real.r),
+            w: QuorumSpec(real.w),
+            request_timeout: span(real.request_timeout),
+            replica_timeout: span(real.replica_timeout),
+            suspect_after: real.suspect_after,
+            hint_interval: span(real.hint_interval),
+            past_entries_max: real.past_entries_max,
+            hint_bytes_max: real.hint_bytes_max,
+            siblings_bytes_max: real.siblings_bytes_max,
+            data_type_bytes_max: real.data_type_bytes_max,
+            digest_reply_bytes_min: real.digest_reply_bytes_min.map_or(u32::MAX, |bytes| bytes as u32),
+            swim_interval: span(real.swim_interval),
+            gossip_interval: span(real.gossip_interval),
+            reap_after: span(real.reap_after.unwrap_or_default()).max(self.request_timeout),
+            anti_entropy_interval: span(real.anti_entropy_interval),
+            background_latency_target: TargetSpec(real.background_latency_target.map(span)),
+            background_window: span(real.background_window),
+            background_rate_min: real.background_rate_min,
+            background_rate_max: real.background_rate_max,
+            background_pause_factor: real.background_pause_factor,
+        }
+    }
+}
+
+impl Scenario {
+    /// Returns whether the settings that the file does not state are those of a real node.
+    pub fn has_real_defaults(&self) -> bool {
+        self.further.cluster.defaults == Some(Defaults::Real)
+    }
+
+    /// Gives the selected keys a real node's values, unless `text` states them. Also retains tombstones as a
+    /// real node does.
+    pub(super) fn adopt_real(&mut self, text: &str, is_selected: impl Fn(&str) -> bool) {
+        #[derive(Deserialize)]
+        struct Stated {
+            cluster: std::collections::BTreeMap<String, serde::de::IgnoredAny>,
+        }
+        let stated = cartwheel_toml::parse::<Stated>(text).expect("the file has a cluster").cluster;
+        self.cluster.adopt_real(|key| is_selected(key) && !stated.contains_key(key));
+        let retention = real_node().tombstone_retention.filter(|_| !stated.contains_key("reap_after"));
+        self.further.cluster.tombstone_retention.get_or_insert(span(retention.unwrap_or_default()));
+    }
+
+    /// Applies `cluster.defaults` to the scenario that was parsed from `text`.
+    pub(super) fn with_defaults(mut self, text: &str) -> Self {
+        if self.has_real_defaults() {
+            self.adopt_real(text, |_| true);
+            self.further.cluster.founding_wait.get_or_insert(span(real_node().founding_wait));
+            self.further.network.connections.get_or_insert(true);
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::simulator::nodes::process::config;
+
+    fn parse(cluster: &str) -> Scenario {
+        let head = "name = 'a'\nabout = ''\nduration = '1s'\nsettle = '1m'";
+        let workload = "workload.cart = { clients = 1, carts = 1, rate = 1 }";
+        format!("{head}\n{workload}\n[cluster]\nnodes = 3\n{cluster}").parse().unwrap()
+    }
+
+    #[test]
+    fn real_defaults_give_every_setting_of_a_real_node() {
+        let scenario = parse("defaults = 'real'");
+        let mut real = real_node();
+        let simulated = config(&scenario, real.ring.clone());
+        real.founders.clone_from(&simulated.founders);
+        real.shares.clone_from(&simulated.shares);
+        assert_eq!(format!("{simulated:?}"), format!("{real:?}"));
+        assert!(scenario.has_connections());
+    }
+
+    #[test]
+    fn a_stated_setting_stays_even_if_it_is_the_default_of_the_simulator() {
+        let scenario = parse("defaults = 'real'\nrequest_timeout = '1s'\nbackground_pause_factor = 0");
+        assert_eq!(scenario.cluster.request_timeout, parse("").cluster.request_timeout);
+        for text in [scenario.to_file(), scenario.to_file_with_defaults()] {
+            assert_eq!(text.parse::<Scenario>().unwrap(), scenario, "{text}");
+        }
+    }
+}
