@@ -14,6 +14,8 @@ ip link set lo up
 cd "$(mktemp -d)"
 # From 0.1.1 on, nodes send large sets as deltas, give tombstones a retention timestamp, and number retries.
 has_format_3() { [ "$("$cartwheel" -V)" != "cartwheel 0.1.0" ]; }
+# From 0.1.2 on, nodes grant leases, number retries of data type changes, and merge tables themselves.
+has_leases() { "$cartwheel" -V | grep -Eqv '^cartwheel 0\.1\.[01]( |$)'; }
 century=3155760000
 retention=
 if has_format_3; then
@@ -71,6 +73,19 @@ if has_format_3; then
     # Both nodes confirm the tombstone in two rounds.
     sleep 10
 fi
+increment() {
+    curl -sf -H 'Content-Type: application/json' -H "X-Cartwheel-Request-Id: $(printf %032d "$2")" \
+        -H "X-Cartwheel-Attempt: $3" -d 1 "127.0.0.1:8001/types/counters/buckets/b/datatypes/$1"
+}
+if has_leases; then
+    increment retried 8 1
+    # A change after an expiry starts a new generation of its actor.
+    post 'types/counters/buckets/b/datatypes/renewed?ttl=1' 3
+    sleep 3
+    post types/counters/buckets/b/datatypes/renewed 4
+    # Everything so far goes into merged tables, and the rest stays in the journal.
+    "$cartwheel" cluster compact --node http://127.0.0.1:8001
+fi
 # The releases that can export also support expiry.
 can_export() { "$cartwheel" export --help >/dev/null 2>&1; }
 if can_export; then
@@ -101,6 +116,11 @@ put -d gone "$keys/deleted"
 kill -9 $n2
 curl -sf -X DELETE -H "X-Riak-Vclock: $(context_of 'deleted?r=1')" "$keys/deleted?w=1&r=1"
 put -d owed "$keys/owed?w=1"
+if has_leases; then
+    # Without a lease from n2, a counter keeps more than the 512 request IDs that 0.1.1 can read.
+    sleep 2
+    for request in $(seq 1001 1520); do increment 'busy?w=1' "$request" 0; done
+fi
 sleep 3
 "$cartwheel" cluster backup old --node http://127.0.0.1:8001
 kill -s $signal $n1
