@@ -217,8 +217,8 @@ impl Server {
             let failed =
                 completions.iter().flatten().any(|completion| *completion == StorageCompletion::SyncFailed);
             completions.drain(..).flatten().for_each(|completion| self.input(Input::Storage(completion)));
-            if failed {
-                return Err(RunError::StoreFailed);
+            if failed || self.store.displaced_path().is_some() {
+                return Err(self.store_error());
             }
             peer_inputs.drain(..).for_each(|input| self.on_peer_input(input));
             client_calls.drain(..).for_each(|client_call| self.on_client_call(client_call));
@@ -226,6 +226,14 @@ impl Server {
                 return Err(reason);
             }
         }
+    }
+
+    /// Returns why the store has failed. May block on the disk, as dropping the store does.
+    fn store_error(&self) -> RunError {
+        // A flush or a read can fail on a missing file before any check has run.
+        self.store.inspector().check_in_place();
+        let displaced = self.store.displaced_path();
+        displaced.map_or(RunError::StoreFailed, |path| RunError::Displaced { path: path.to_owned() })
     }
 
     fn is_drained(&self, deadline: Instant) -> bool {

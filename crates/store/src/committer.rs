@@ -150,7 +150,8 @@ impl Committer {
     /// Makes the last commit durable and reports it. Returns `false` if no sync was due.
     pub fn sync_if_due(&mut self) -> bool {
         let Some(UnsyncedCommit { changed, through }) = self.unsynced.take() else { return false };
-        if changed && let Err(error) = self.engine.sync() {
+        let synced = if changed { self.engine.sync() } else { self.engine.check_in_place() };
+        if let Err(error) = synced {
             // The OS may drop the unwritten pages and report success for the next sync, so retrying is
             // unsafe.
             tracing::error!(%error, "a sync failed; the store refuses everything from now on");

@@ -152,7 +152,7 @@ impl Builder {
     /// Finishes the database and returns it. Everything is durable except the directory's own name.
     pub fn finish(self) -> Result<Database, EngineError> {
         let flushed = self.trees.iter().filter_map(Tree::last_sequence).max().unwrap_or(0);
-        let journal = Journal::create(Directory::new(&self.path), flushed + 1, salt()?)?;
+        let journal = Journal::create(Directory::new(&self.path)?, flushed + 1, salt()?)?;
         let removals = match Removals::open(&self.path) {
             Some(copied) => copied.secure(flushed, 0).map(|()| copied),
             None => Removals::create(&self.path, Header::new(flushed, 0), std::iter::empty()),
@@ -299,6 +299,11 @@ impl Database {
         self.shared.removals.note_synced(journal.last_sequence());
         drop(journal);
         self.shared.freeze_if_full()
+    }
+
+    /// Checks that the next start would find the journal that is being written.
+    pub fn check_in_place(&self) -> Result<(), EngineError> {
+        lock(&self.shared.journal).files().check_in_place()
     }
 
     /// Commits `batch` and syncs it.

@@ -82,6 +82,8 @@ pub struct Engine {
     commits: AtomicU64,
     fenced: AtomicBool,
     damaged: AtomicBool,
+    /// The first path that was found [displaced](EngineError::Displaced).
+    displaced: OnceLock<PathBuf>,
     /// Set as soon as the ring is known.
     trees: OnceLock<Trees>,
     recent: RecentRecords,
@@ -213,6 +215,7 @@ impl Engine {
             commits: AtomicU64::new(0),
             fenced: AtomicBool::new(false),
             damaged: AtomicBool::new(false),
+            displaced: OnceLock::new(),
             trees: OnceLock::new(),
             recent: RecentRecords::default(),
             saved_cluster: Mutex::default(),
@@ -277,14 +280,18 @@ impl Engine {
     /// Durably saves the cluster state.
     pub fn save_cluster(&self, cluster: &Arc<Cluster>) -> Result<(), StorageError> {
         self.check_not_fenced()?;
+        let failed = |error: EngineError| {
+            tracing::error!(%error, "the cluster state cannot be saved");
+            StorageError::Failed
+        };
+        // The next start would reject an emptied directory that contains only the cluster state.
+        self.check_in_place().map_err(failed)?;
         if let Err(error) = self.db.secure_removals(cluster.fence) {
             tracing::warn!(%error, "the removal log cannot be written, so this node will not agree to reap tombstones");
         }
         let mut saved = lock(&self.saved_cluster);
-        cluster_file::write(self.data_directory(), cluster).map_err(|error| {
-            tracing::error!(%error, "the cluster state cannot be saved");
-            StorageError::Failed
-        })?;
+        cluster_file::write(self.data_directory(), cluster).map_err(EngineError::Io).map_err(failed)?;
+        self.check_in_place().map_err(failed)?;
         *saved = Some(Arc::clone(cluster));
         let is_named = |(_, store)| names_store(cluster, store);
         if Gaps::read(self.path()).is_some() && self.identity().is_ok_and(is_named) {
@@ -309,6 +316,21 @@ impl Engine {
 
     pub fn fence(&self) {
         self.fenced.store(true, Ordering::SeqCst);
+    }
+
+    /// Checks that the next start would find this store, and fences it if it is displaced. Must be called
+    /// before anything is reported as durable.
+    pub fn check_in_place(&self) -> Result<(), EngineError> {
+        let checked = self.db.check_in_place();
+        if let Err(EngineError::Displaced(path)) = &checked {
+            self.displaced.get_or_init(|| path.clone());
+            self.fence();
+        }
+        checked
+    }
+
+    pub fn displaced_path(&self) -> Option<&Path> {
+        self.displaced.get().map(PathBuf::as_path)
     }
 
     /// Handles a failed read. On damage, the scrub locates the table while the store keeps serving other
@@ -489,7 +511,8 @@ impl Engine {
 
     pub fn sync(&self) -> Result<(), EngineError> {
         self.faults.sync()?;
-        self.db.sync()
+        self.db.sync()?;
+        self.check_in_place()
     }
 }
 

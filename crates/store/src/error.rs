@@ -55,7 +55,7 @@ impl OpenError {
                 // and the disk must be at fault.
                 EngineError::NoRoom | EngineError::Journal(_) => true,
                 EngineError::Io(source) => is_disk_error(path, source),
-                EngineError::Damaged(_) => false,
+                EngineError::Damaged(_) | EngineError::Displaced(_) => false,
             },
             _ => false,
         }

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use crate::error::OpenError;
@@ -28,6 +28,20 @@ pub fn is_disk_full(error: &io::Error) -> bool {
 
 pub fn is_unreadable(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|code| UNREADABLE.contains(&code))
+}
+
+/// Returns the numbers that identify the file at `path`.
+pub fn device_and_inode(path: &Path) -> io::Result<(u64, u64)> {
+    // Once a file's times have been queried, Linux updates them on the next write, which slows it down. Some
+    // sandboxes forbid `statx`, so any error falls back to the portable call.
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
+        if let Ok(found) = statx(CWD, path, AtFlags::empty(), StatxFlags::INO) {
+            return Ok((makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino));
+        }
+    }
+    fs::metadata(path).map(|found| (found.dev(), found.ino()))
 }
 
 pub fn parent_of(path: &Path) -> &Path {

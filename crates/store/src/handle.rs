@@ -78,6 +78,15 @@ impl Inspector {
         self.0.upgrade().map(|engine| (engine.db.usage(), engine.scrub.progress()))
     }
 
+    /// Checks that the store's files are still at their paths, which an idle store does not notice by itself.
+    /// Blocks on the disk. [`StoreHandle::displaced_path`] has the result.
+    pub fn check_in_place(&self) {
+        if let Some(engine) = self.0.upgrade() {
+            // Any other error is reported by the next sync.
+            _ = engine.check_in_place();
+        }
+    }
+
     /// Starts a scrub and returns its number, or `None` if the store is closed. A store that is run step by
     /// step has no scrub thread.
     pub fn scrub(&self) -> Option<u64> {
@@ -243,6 +252,12 @@ impl StoreHandle {
     /// Returns how many bytes others must leave free on the disk for the store to accept writes.
     pub fn free_min(&self) -> u64 {
         self.engine.db.free_min()
+    }
+
+    /// Returns the path of a file or directory that was found deleted, moved, replaced or unmounted, without
+    /// blocking. The store then rejects all requests.
+    pub fn displaced_path(&self) -> Option<&Path> {
+        self.engine.displaced_path()
     }
 
     pub fn trees_missing(&self) -> usize {

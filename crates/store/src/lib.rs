@@ -25,7 +25,7 @@
 //!    complete on the caller's thread: [reads of cached records](StoreHandle::read_cached),
 //!    [cancelled](StoreHandle::cancel) updates, and requests whose worker has died.
 //! 3. *Synced*: The committer syncs once per batch, after committing it and before starting the next.
-//!    `Synced` carries the batch's last ticket.
+//!    `Synced` carries the batch's last ticket, and is only sent if the journal is still at its path.
 //! 4. *Fence*: After a failed sync or commit, the store rejects all requests until the directory is reopened.
 //! 5. *Limits*: The core limits the number of queued requests with `storage_inflight_max`.
 //!    [`BATCH_UPDATES_MAX`] and [`BATCH_BYTES_MAX`] limit the size of a batch.

@@ -15,7 +15,6 @@ use cartwheel_core::internal::StorageCompletion;
 use self::position::Position;
 use crate::boot::BootFile;
 use crate::cluster_file;
-use crate::database::EngineError;
 use crate::engine::Engine;
 use crate::handle::Completions;
 use crate::identity::Identity;
@@ -238,10 +237,7 @@ fn restore_small_files(engine: &Engine, boot: &BootFile) -> Result<(), Box<dyn s
         tracing::error!(dir = %dir.display(), file, "the scrub has found a damaged file; rewriting it");
         engine.count_damage(1);
     };
-    // If the entire directory is missing, it was moved or unmounted.
-    if !engine.path().is_dir() {
-        return Err(EngineError::damaged(engine.path(), "it is missing").into());
-    }
+    engine.check_in_place()?;
     if !Identity::read(dir).is_ok_and(|found| found.is_some()) {
         count("identity");
         engine.identity()?.0.write(dir, boot.store)?;

@@ -110,13 +110,14 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                             continue;
                         }
                         Err(error) => {
-                            return stopped_with_error(
-                                &node,
-                                &format!("its old data directory cannot be quarantined: {error}"),
-                            );
+                            let error = format!("its old data directory cannot be quarantined: {error}");
+                            return stopped_with_error(&node, &error);
                         }
                     },
                     Err(error @ RunError::StoreFailed) => error.to_string(),
+                    Err(error @ RunError::Displaced { .. }) => {
+                        return stay_degraded(&settings, &error.to_string(), stop).await;
+                    }
                     Err(error) => return stopped_with_error(&node, &error.to_string()),
                 }
             }
@@ -148,6 +149,14 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
     }
     tracing::info!(node, "stopped");
     ExitCode::SUCCESS
+}
+
+/// Reports `error` to clients until `stop` completes. If the process exited, a supervisor would restart it.
+async fn stay_degraded(settings: &Settings, error: &str, stop: impl Future<Output = ()>) -> ExitCode {
+    let node = &settings.file.node;
+    tracing::error!(node, error, "degraded: the node is out of service until it is restarted");
+    degraded::serve_unavailable(settings, error, stop).await;
+    stopped_with_error(node, error)
 }
 
 /// Copies whatever is readable out of a damaged store. In the meantime, the node tells clients why it is

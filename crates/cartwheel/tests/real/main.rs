@@ -13,6 +13,7 @@ mod data_types;
 mod degraded;
 mod deploy;
 mod dev;
+mod displaced;
 mod expiry;
 mod export;
 mod fake_clock;

@@ -1,4 +1,4 @@
-//! Periodic test writes, so that even an idle node notices when its disk hangs or fails.
+//! Periodic test writes, so that even an idle node notices when its disk hangs, fails or disappears.
 
 use std::fs::{self, File};
 use std::io;
@@ -48,7 +48,10 @@ impl DiskProbe {
             lock(&self.state).running_since = Some(Instant::now());
             let path = self.path.clone();
             let inspector = self.inspector.clone();
-            let probe = move || (write(file, &path), measure_space(&inspector));
+            let probe = move || {
+                inspector.check_in_place();
+                (write(file, &path), measure_space(&inspector))
+            };
             let Ok((written, space)) = runtime::blocking(probe).await else { return };
             let write = written.as_ref().map(drop).map_err(classify);
             *lock(&self.state) = State { running_since: None, write: Some(write), space };

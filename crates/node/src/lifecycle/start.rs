@@ -93,6 +93,14 @@ pub enum RunError {
     /// so a node that kept running would fail every request immediately.
     #[error("the store failed")]
     StoreFailed,
+    /// The store's files are no longer at their paths. Only an operator may restart the node: a new store
+    /// could end up below an empty mount point, or in a directory that is still being copied or deleted.
+    #[error(
+        "{} was deleted, moved, replaced or unmounted while the node was running; stop the node, put its data \
+         directory back or empty it, and start the node again",
+        path.display()
+    )]
+    Displaced { path: PathBuf },
     /// The data directory is a stale copy: peers have seen a later boot of this store. It may contain data
     /// that has since been deleted.
     #[error(

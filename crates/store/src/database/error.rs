@@ -1,5 +1,5 @@
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cartwheel_journal::FileError;
 use thiserror::Error;
@@ -17,6 +17,9 @@ pub enum EngineError {
     Journal(String),
     #[error("{0}")]
     Damaged(String),
+    /// The path no longer leads to the file or directory that the store has open.
+    #[error("{} was deleted, moved, replaced or unmounted while in use", .0.display())]
+    Displaced(PathBuf),
 }
 
 impl EngineError {
@@ -29,7 +32,7 @@ impl EngineError {
         match self {
             Self::Damaged(_) => true,
             Self::Io(error) => Self::is_io_damage(error),
-            Self::NoRoom | Self::Journal(_) => false,
+            Self::NoRoom | Self::Journal(_) | Self::Displaced(_) => false,
         }
     }
 

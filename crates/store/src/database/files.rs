@@ -1,15 +1,20 @@
 //! The journal's files, in a directory on a real disk.
+//!
+//! Writes and syncs of an open file still succeed after it was deleted, moved or hidden by a mount, but the
+//! next start looks for it by path. So a sync only counts if the file is still
+//! [in place](Directory::check_in_place) afterwards.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use cartwheel_journal::{FileError, Files};
 
-use crate::file_system::{is_disk_full, sync_directory};
+use super::EngineError;
+use crate::file_system::{device_and_inode, is_disk_full, sync_directory};
 
 /// After a read error, the file is reread in chunks of this size.
 const PIECE: u64 = 4096;
@@ -18,12 +23,53 @@ const PIECE: u64 = 4096;
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
-    open: BTreeMap<String, File>,
+    directory: OpenFile,
+    open: BTreeMap<String, OpenFile>,
+}
+
+#[derive(Debug)]
+struct OpenFile {
+    file: File,
+    /// The device and inode numbers, which no other file can get while this one is open.
+    id: (u64, u64),
+}
+
+impl OpenFile {
+    fn new(file: File) -> io::Result<Self> {
+        let metadata = file.metadata()?;
+        Ok(Self { file, id: (metadata.dev(), metadata.ino()) })
+    }
+
+    fn check_is_at(&self, path: &Path) -> Result<(), EngineError> {
+        use io::ErrorKind::{NotADirectory, NotFound};
+        match device_and_inode(path) {
+            Ok(found) if found == self.id => Ok(()),
+            Err(error) if !matches!(error.kind(), NotFound | NotADirectory) => Err(EngineError::Io(error)),
+            _ => Err(EngineError::Displaced(path.to_owned())),
+        }
+    }
 }
 
 impl Directory {
-    pub fn new(path: &Path) -> Self {
-        Self { path: path.to_owned(), open: BTreeMap::new() }
+    pub fn new(path: &Path) -> io::Result<Self> {
+        // A relative path would follow the working directory if that is moved or unmounted.
+        let path = std::path::absolute(path)?;
+        let directory = OpenFile::new(File::open(&path)?)?;
+        Ok(Self { path, directory, open: BTreeMap::new() })
+    }
+
+    /// Checks that the paths of the directory and its open segments still lead to them.
+    pub fn check_in_place(&self) -> Result<(), EngineError> {
+        self.directory.check_is_at(&self.path)?;
+        let mut segments = self.open.iter().filter(|(name, _)| is_segment(name));
+        segments.try_for_each(|(name, segment)| segment.check_is_at(&self.path.join(name)))
+    }
+
+    /// Returns the path at which to create, rename or remove `name`. Fails unless the journal is in place, so
+    /// that it never continues in a directory that has replaced its own.
+    fn path_to_change(&self, name: &str) -> io::Result<PathBuf> {
+        self.check_in_place().map_err(io::Error::other)?;
+        Ok(self.path.join(name))
     }
 
     fn failed<'a>(&'a self, action: &'a str, name: &'a str) -> impl FnOnce(io::Error) -> FileError + 'a {
@@ -38,11 +84,11 @@ impl Directory {
 
     fn writable(&mut self, name: &str) -> io::Result<&File> {
         if !self.open.contains_key(name) {
-            let path = self.path.join(name);
+            let path = self.path_to_change(name)?;
             let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(path)?;
-            self.open.insert(name.to_owned(), file);
+            self.open.insert(name.to_owned(), OpenFile::new(file)?);
         }
-        Ok(&self.open[name])
+        Ok(&self.open[name].file)
     }
 }
 
@@ -69,7 +115,7 @@ impl Files for Directory {
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<(), FileError> {
-        let renamed = fs::rename(self.path.join(from), self.path.join(to));
+        let renamed = self.path_to_change(from).and_then(|from| fs::rename(from, self.path.join(to)));
         renamed.map_err(self.failed("rename", from))?;
         self.open.remove(to);
         if let Some(file) = self.open.remove(from) {
@@ -80,12 +126,16 @@ impl Files for Directory {
 
     fn remove(&mut self, name: &str) -> Result<(), FileError> {
         self.open.remove(name);
-        fs::remove_file(self.path.join(name)).map_err(self.failed("remove", name))
+        self.path_to_change(name).and_then(fs::remove_file).map_err(self.failed("remove", name))
     }
 
     fn sync_directory(&mut self) -> Result<(), FileError> {
         sync_directory(&self.path).map_err(self.failed("sync", ""))
     }
+}
+
+fn is_segment(name: &str) -> bool {
+    Path::new(name).extension().is_some_and(|extension| extension == "wal")
 }
 
 fn read(path: &Path, bytes: Range<u64>) -> io::Result<Vec<u8>> {

@@ -146,7 +146,7 @@ struct JournalChanges {
 impl JournalChanges {
     /// Reads the journal of the database in `from`. Returns `false` if synced batches were unreadable.
     fn read(&mut self, from: &Path, numbers: &BTreeMap<u64, Keyspace>) -> Result<bool, EngineError> {
-        let directory = Directory::new(from);
+        let directory = Directory::new(from)?;
         let names = directory.list()?;
         let files: BTreeSet<u64> =
             names.iter().filter_map(|name| name.strip_suffix(".jnl")?.parse().ok()).collect();
@@ -191,7 +191,7 @@ impl JournalChanges {
 
     /// Writes the changes to a new journal in `to`, starting at sequence number `first`.
     fn write(self, to: &Path, first: u64) -> Result<(), EngineError> {
-        let mut journal = Journal::create(Directory::new(to), first, salt()?)?;
+        let mut journal = Journal::create(Directory::new(to)?, first, salt()?)?;
         let mut write = |batch: Batch| -> Result<(), EngineError> {
             if !batch.is_empty() {
                 journal.write(|payload| batch.encode(payload))?;

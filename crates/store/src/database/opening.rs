@@ -223,7 +223,7 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
         None => unreadable = Some(sequence),
     };
     let flushed = in_tables.into_iter().max().unwrap_or(0);
-    let (journal, found) = Journal::open(Directory::new(path), flushed, salt()?, take)?;
+    let (journal, found) = Journal::open(Directory::new(path)?, flushed, salt()?, take)?;
     match unreadable {
         // The batch's checksum is valid, so this is not ordinary journal damage.
         Some(sequence) => {

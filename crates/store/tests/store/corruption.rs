@@ -54,7 +54,7 @@ fn a_corrupt_record_is_replaced_only_by_the_state_of_the_other_homes() {
         tamper(dir.path(), |alices, _| alices[20] ^= 0x01);
         let store = start(dir.path());
         let siblings = found.map(|value| {
-            let elsewhere = start(TempDir::new().expect("a directory").path());
+            let (_dir, elsewhere) = new_store();
             elsewhere.write(&key("alice"), put(7, value)).siblings
         });
         let update = Update::Salvage { siblings: siblings.unwrap_or_default(), policy: Policy::KeepSiblings };

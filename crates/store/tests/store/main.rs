@@ -5,6 +5,7 @@ mod corruption;
 mod crash_images;
 mod damage;
 mod directory;
+mod displaced;
 mod durability;
 mod full;
 mod hints;
