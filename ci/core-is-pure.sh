@@ -47,7 +47,7 @@ allow cartwheel-paper "cartwheel-core cartwheel-plot cartwheel-sim"
 allow cartwheel-node "cartwheel-core cartwheel-wire cartwheel-link cartwheel-store cartwheel-flight cartwheel-riak cartwheel-toml"
 allow cartwheel-real "cartwheel-core cartwheel-check cartwheel-wire cartwheel-http cartwheel-sim cartwheel-node cartwheel-riak"
 # The feature `testing` also depends on the node, but it is off here.
-allow cartwheel-client "cartwheel-riak"
+allow cartwheel-client "cartwheel-core cartwheel-riak"
 if cargo tree --locked -p cartwheel-sim --edges normal --prefix none | grep -q '^tokio '; then
   echo "crates/sim must not see tokio"
   exit 1

@@ -184,14 +184,22 @@ impl<'a> Gateway<'a> {
                 if let Some(result) =
                     self.requests.get_mut(&ticket).and_then(|served| served.replaced.take()) =>
             {
-                (ticket, Answered::Executed(result.map(|answer| serve::Reply { answer, homes: self.n })))
+                (
+                    ticket,
+                    Answered::Executed(
+                        result.map(|answer| serve::Reply { answer, homes: self.n }).map_err(Into::into),
+                    ),
+                )
             }
             AppInput::Woken(ticket) => return Some((ticket, self.replies_in_flight.remove(&ticket)?)),
             AppInput::Executed(ticket, result) => {
                 story.end_execution(cluster.now_ns(), ticket, &result);
                 match result {
                     Ok(answer) => (ticket, Answered::Executed(Ok(self.on_answer(cluster, ticket, answer)?))),
-                    Err(AttemptFailure::Error(error)) => (ticket, Answered::Executed(Err(error))),
+                    Err(AttemptFailure::Error(error)) => {
+                        let is_not_applied = cluster.take_not_applied(ticket);
+                        (ticket, Answered::Executed(Err(serve::Failure { error, is_not_applied })))
+                    }
                     Err(failure) => {
                         let served = self.requests.remove(&ticket)?;
                         let is_refused = failure == AttemptFailure::Unreachable && !served.has_reached_node;

@@ -9,7 +9,6 @@ use crate::tls::Tls;
 
 /// These defaults only apply while there is another node left to try.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Limits {
@@ -42,7 +41,7 @@ impl Default for Builder {
                 connect_timeout: None,
                 attempt_timeout: None,
                 timeout: Duration::from_secs(30),
-                attempts: 4,
+                attempts: cartwheel_core::internal::retry::ATTEMPTS,
                 backoff: Duration::from_millis(50),
                 allows_real_nodes: false,
             },

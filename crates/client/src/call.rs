@@ -1,22 +1,7 @@
 //! The retry loop: selects a node for each attempt, and decides whether and when to retry.
 //!
-//! A *read* may be sent to any node, any number of times.
-//!
-//! A *write* carries a [`RequestId`](crate::RequestId), which a node remembers after applying the write. If
-//! an attempt was sent but got no response, the write is *in doubt*: the node may have applied it. What
-//! happens next depends on the write:
-//!
-//! - If the nodes recognize the write by its ID, or applying it twice is harmless, the client retries on the
-//!   same node. If that node is unreachable, or stays silent until the attempt times out, the client tries
-//!   another node. Counter increments count once on any node. At worst, an object put creates a second
-//!   sibling with the same value.
-//! - Otherwise the client does not retry, and fails with [`Fate::Unknown`]. An example is an increment on
-//!   Riak nodes, which ignore IDs.
-//!
-//! If the client generated the ID of a put or delete itself, each attempt carries the number of earlier
-//! attempts that are in doubt. The nodes let it supersede those, even if they arrive after the value was
-//! deleted. Such a write therefore also moves on from a node on which it has failed twice, because that node
-//! may be cut off from its peers.
+//! A write carries a [`RequestId`](crate::RequestId), which a node remembers after applying the write. An
+//! attempt that may have been applied is *in doubt*. [`RetryPolicy::after`] has the rule for the next one.
 
 use std::io;
 use std::sync::Arc;
@@ -24,30 +9,21 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+pub(crate) use cartwheel_core::internal::retry::RetryPolicy;
+use cartwheel_core::internal::retry::{ATTEMPT_TIMEOUT, FailureKind, NextAttempt};
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};
 use cartwheel_riak::pb::message::CodedMessage;
 use tokio::time::sleep;
 
-use crate::builder::{ATTEMPT_TIMEOUT, CONNECT_TIMEOUT};
+use crate::builder::CONNECT_TIMEOUT;
 use crate::client::ClientInner;
 use crate::connection::{ConnectError, decode_error, encode_empty};
 use crate::deadline::{Deadline, Patience, instant_after};
 use crate::error::{Error, Fate};
 use crate::node::{Lease, Node};
 use crate::simulation::random_bytes;
-
-/// Where a request may be retried after an attempt that a node may have executed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RetryPolicy {
-    /// On any node, because the request changes nothing.
-    Read,
-    /// On the same node, or on another if that one is unreachable or does not respond.
-    PreferSameNode,
-    /// Nowhere, because executing the request twice could do harm.
-    Never,
-}
 
 /// Encodes a retry, given the number of earlier attempts that are in doubt.
 type EncodeRetry = Box<dyn Fn(u32) -> Bytes + Send + Sync>;
@@ -75,6 +51,9 @@ impl Call {
     /// Numbers the attempts. No other put or delete may use the same ID, because a numbered attempt would
     /// supersede it.
     pub fn number_attempts<M: CodedMessage>(&mut self, message: impl Fn(u32) -> M + Send + Sync + 'static) {
+        if self.retry == RetryPolicy::Named {
+            self.retry = RetryPolicy::Numbered;
+        }
         self.encode_retry = Some(Box::new(move |in_doubt| encode(&message(in_doubt))));
     }
 
@@ -101,19 +80,6 @@ impl Call {
 }
 
 type Failure = (Error, FailureKind);
-
-/// The kind of a failed attempt, which determines whether and where to retry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum FailureKind {
-    /// The request would fail again, so it is not retried.
-    Permanent,
-    /// The request may be retried on any node.
-    NotExecuted,
-    MaybeExecuted,
-    /// The response timed out or had the wrong type. The node may have executed the request, but a retry does
-    /// not have to use the same node.
-    NoResponse,
-}
 
 impl ClientInner {
     /// Sends `call` until `read` accepts the first frame of a response. More frames may follow on the
@@ -149,24 +115,16 @@ impl ClientInner {
                 error,
                 Error::TimedOut { after: Some(_), .. } | Error::Unreachable { .. }
             ));
-            let is_in_doubt = matches!(kind, FailureKind::MaybeExecuted | FailureKind::NoResponse);
-            in_doubt += u32::from(is_in_doubt && call.retry != RetryPolicy::Read);
-            let may_leave = call.encode_retry.is_some() && in_doubt > 1;
-            let must_stay =
-                kind == FailureKind::MaybeExecuted && call.retry == RetryPolicy::PreferSameNode && !may_leave;
+            let next = call.retry.after(kind, &mut in_doubt);
+            let must_stay = next == NextAttempt::SameNode;
             pinned_node = must_stay.then_some(index);
             // Give the nodes some time to recover, unless another one is available.
             let has_other_node = !must_stay
                 && (attempt as usize) < self.nodes.len()
                 && self.nodes.iter().any(|node| node.backoff().is_zero());
             let pause = if has_other_node { Duration::ZERO } else { self.pause(attempt) };
-            let can_retry = match kind {
-                FailureKind::Permanent => false,
-                FailureKind::NotExecuted => true,
-                FailureKind::MaybeExecuted | FailureKind::NoResponse => call.retry != RetryPolicy::Never,
-            };
             let is_exhausted = attempt >= self.limits.attempts || instant_after(pause) >= deadline.at;
-            if !can_retry || is_exhausted {
+            if next == NextAttempt::None || is_exhausted {
                 return Err(if in_doubt > 0 { error.with_unknown_fate() } else { error });
             }
             if !has_other_node {
@@ -237,7 +195,7 @@ async fn send_once<T>(
             if !message.ends_connection() {
                 lease.release();
             }
-            return Err((Error::of_message(&message, fate), failure_kind(message.error_code())));
+            return Err((Error::of_message(&message, fate), failure_kind(&message)));
         }
         Ok(frame) => match read(frame) {
             Ok(response) => return Ok((response, lease)),
@@ -258,13 +216,15 @@ async fn send_once<T>(
     Err((error, FailureKind::NoResponse))
 }
 
-fn failure_kind(code: ErrorCode) -> FailureKind {
+fn failure_kind(message: &cartwheel_riak::pb::message::RpbErrorResp) -> FailureKind {
     use ErrorCode::{
         NotServing, Overloaded, QuorumUnmet, Starting, Stopping, StorageFailed, Timeout, Uncovered,
     };
-    match code {
-        Overloaded | NotServing | Starting | StorageFailed | Uncovered => FailureKind::NotExecuted,
-        Timeout | QuorumUnmet | Stopping => FailureKind::MaybeExecuted,
+    match message.error_code() {
+        Timeout | QuorumUnmet | Stopping if message.may_be_done() => FailureKind::MaybeExecuted,
+        Timeout | QuorumUnmet | Stopping | Overloaded | NotServing | Starting | StorageFailed | Uncovered => {
+            FailureKind::NotExecuted
+        }
         _ => FailureKind::Permanent,
     }
 }

@@ -326,7 +326,7 @@ impl<K: Kind> DataType<K> {
         // key each time.
         let remembers_ids = self.bucket.client.inner.named_writes;
         let is_repeatable = remembers_ids || (self.key.is_some() && !K::adds_up(&self.pending));
-        let retry = if is_repeatable { RetryPolicy::PreferSameNode } else { RetryPolicy::Never };
+        let retry = if is_repeatable { RetryPolicy::Named } else { RetryPolicy::Never };
         let message = DtUpdateReq {
             bucket: self.bucket.name.clone(),
             bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),

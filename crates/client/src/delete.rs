@@ -103,7 +103,7 @@ impl Delete {
         let Self { bucket, mut message, timeout, id, .. } = self;
         // Without a context, each attempt would delete what it finds, including later writes of other
         // clients.
-        let retry = if message.vclock.is_some() { RetryPolicy::PreferSameNode } else { RetryPolicy::Never };
+        let retry = if message.vclock.is_some() { RetryPolicy::Named } else { RetryPolicy::Never };
         message.request_id = bucket.client.write_id(id);
         let mut call = Call::new(&message, retry, timeout);
         if id.is_none() && message.request_id.is_some() {

@@ -170,9 +170,10 @@ pub enum UnmetCondition {
 }
 
 impl Error {
-    /// Converts an error response. The error gets `fate` if its code leaves open whether a write was applied.
+    /// Converts an error response. The error gets `fate` if the node leaves open whether a write was applied.
     pub(crate) fn of_message(message: &RpbErrorResp, fate: Fate) -> Self {
         let text = message.text();
+        let fate = if message.may_be_done() { fate } else { Fate::NotDone };
         match message.error_code() {
             ErrorCode::Invalid | ErrorCode::TooManySiblings => Self::Refused(text),
             ErrorCode::Denied => Self::Denied(text),

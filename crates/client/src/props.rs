@@ -121,7 +121,7 @@ impl Bucket {
             props: props.message(),
             bucket_type: self.bucket_type.clone(),
         };
-        let call = Call::new(&message, RetryPolicy::PreferSameNode, None);
+        let call = Call::new(&message, RetryPolicy::Named, None);
         self.client.request_ack(&call, code::SET_BUCKET_RESP).await
     }
 
@@ -133,7 +133,7 @@ impl Bucket {
     /// lacks the permission.
     pub async fn reset_props(&self) -> Result<(), Error> {
         let message = RpbResetBucketReq { bucket: self.name.clone(), bucket_type: self.bucket_type.clone() };
-        let call = Call::new(&message, RetryPolicy::PreferSameNode, None);
+        let call = Call::new(&message, RetryPolicy::Named, None);
         self.client.request_ack(&call, code::RESET_BUCKET_RESP).await
     }
 }
@@ -161,7 +161,7 @@ impl BucketType {
     /// is invalid.
     pub async fn set_props(&self, props: &Props) -> Result<(), Error> {
         let message = RpbSetBucketTypeReq { bucket_type: self.name.clone(), props: props.message() };
-        let call = Call::new(&message, RetryPolicy::PreferSameNode, None);
+        let call = Call::new(&message, RetryPolicy::Named, None);
         self.client.request_ack(&call, code::SET_BUCKET_RESP).await
     }
 }

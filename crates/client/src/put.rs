@@ -7,7 +7,7 @@ use crate::bucket::Bucket;
 use crate::call::{Call, RetryPolicy};
 use crate::client::{decode, written_key};
 use crate::content::Content;
-use crate::error::{Error, UnmetCondition};
+use crate::error::{Error, Fate, UnmetCondition};
 use crate::object::{Context, Object};
 use crate::options::{awaited, setters};
 use crate::request_id::RequestId;
@@ -116,15 +116,23 @@ impl Put {
             return self.write().await;
         }
         self.bucket = self.bucket.within(self.timeout);
+        let mut is_in_doubt = false;
         if self.message.vclock.is_some() {
             match self.clone().write().await {
                 Err(Error::Condition(UnmetCondition::NotFound)) if self.is_still_deleted().await? => {}
+                // The same rejection, after an attempt without a response.
+                Err(Error::Failed { fate: Fate::Unknown, .. })
+                    if matches!(self.is_still_deleted().await, Ok(true)) =>
+                {
+                    is_in_doubt = true
+                }
                 result => return result,
             }
         }
         // Nodes never consider a key without a value to be "not modified".
         self.message.if_not_modified = None;
         self.if_none_match().write().await.map_err(|error| match error {
+            _ if is_in_doubt => error.with_unknown_fate(),
             Error::Condition(_) => Error::Condition(UnmetCondition::Modified),
             other => other,
         })
@@ -146,7 +154,7 @@ impl Put {
         // Nodes that do not remember write IDs would generate a new key for each attempt.
         let retry = match message.key {
             None if !bucket.client.inner.named_writes => RetryPolicy::Never,
-            _ => RetryPolicy::PreferSameNode,
+            _ => RetryPolicy::Named,
         };
         message.request_id = bucket.client.write_id(id);
         let returns_object = [message.return_body, message.return_head].contains(&Some(true));

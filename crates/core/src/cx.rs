@@ -210,6 +210,11 @@ impl Cx<'_> {
         self.now.monotonic
     }
 
+    /// Returns the active members other than this node.
+    pub fn active_peers(&self) -> impl Iterator<Item = NodeId> {
+        self.env.cluster.active().filter(|member| *member != self.me())
+    }
+
     /// Returns the deadline of a request with this timeout.
     pub fn deadline_after(&self, timeout: Duration) -> Instant {
         self.time() + timeout.min(self.longest_timeout())
@@ -397,6 +402,12 @@ impl Cx<'_> {
         let result = result.map(|answer| answer.expired(|| self.cluster_time().for_reads));
         self.env.calls_with_timeout.remove(&call);
         self.out.push(Output::Reply(ClientReply { call, result }));
+    }
+
+    /// Fails a request that no node has applied, or ever will.
+    pub fn refuse(&mut self, call: CallId, error: ClientError) {
+        self.event(Event::NotApplied { call });
+        self.reply(call, Err(error));
     }
 
     pub fn event(&mut self, event: Event) {

@@ -2,6 +2,8 @@
 //!
 //! Most are types that must be able to grow. The public type of the same name is a frozen copy in `compat`.
 
+pub mod retry;
+
 pub use crate::__frozen_enum as frozen_enum;
 pub use crate::boundary::event::Event;
 pub use crate::boundary::input::Input;

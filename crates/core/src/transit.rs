@@ -60,9 +60,16 @@ impl Cx<'_> {
     pub fn is_unreachable(&self, node: NodeId) -> bool {
         let liveness = &self.env.liveness;
         let has_lasted = |since: Instant| self.time().since(since) >= self.env.config.request_timeout;
-        (liveness.ignores_pings(node) && has_lasted(liveness.last_heard(node)))
-            || liveness.unconnected_since(node).is_some_and(has_lasted)
-            || self.env.cluster.is_gone(node)
+        let is_silent = (liveness.ignores_pings(node) && has_lasted(liveness.last_heard(node)))
+            || liveness.unconnected_since(node).is_some_and(has_lasted);
+        (is_silent && !self.is_rejoining()) || self.env.cluster.is_gone(node)
+    }
+
+    /// Returns whether this node was cut off from all peers until a moment ago. Its connections return one by
+    /// one, so the silence of a peer means nothing yet.
+    pub fn is_rejoining(&self) -> bool {
+        let rejoined_at = self.env.liveness.rejoined_at;
+        rejoined_at.is_some_and(|at| self.time().since(at) < self.env.config.request_timeout / 2)
     }
 
     /// Records whether the link to `node` could connect. A link reconnects only when it has a message to

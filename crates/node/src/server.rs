@@ -31,7 +31,7 @@ use cartwheel_core::{ClientError, ClientRequest, Key};
 use cartwheel_link::Priority;
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
-use cartwheel_riak::serve::{Reply, Step};
+use cartwheel_riak::serve::{Failure, Reply, Step};
 use cartwheel_store::StoreHandle;
 pub(crate) use listings::{ListingCall, PartSender};
 pub(crate) use standstill::PauseDetector;
@@ -70,7 +70,7 @@ pub(crate) const MESSAGES_MAX: usize = 4096;
 /// How long a stopping node waits for in-flight requests and storage operations.
 const DRAIN_MAX: Duration = Duration::from_secs(3);
 
-type ReplySender = oneshot::Sender<Result<Reply, ClientError>>;
+type ReplySender = oneshot::Sender<Result<Reply, Failure>>;
 
 #[derive(Debug)]
 pub(crate) struct ClientCall {
@@ -309,7 +309,7 @@ impl Server {
         }
         // The node may have been paused since the round started.
         let Some(step) = self.pauses.admit(step, &socket, received_at, tokio::time::Instant::now()) else {
-            return drop(answer.send(Err(ClientError::Overloaded { limit: 0 })));
+            return drop(answer.send(Err(ClientError::Overloaded { limit: 0 }.into())));
         };
         let Step { request, key, op, timeout, is_get_for_write } = step;
         let call = self.next_call();
@@ -347,6 +347,7 @@ impl Server {
     fn execute_outputs(&mut self) {
         self.current_defaults.follow(self.node.status());
         let mut out = std::mem::take(&mut self.out);
+        let mut not_applied = None;
         for output in out.drain() {
             match output {
                 Output::Reply(reply) => {
@@ -358,7 +359,11 @@ impl Server {
                         let status = self.node.status();
                         let result = reply
                             .result
-                            .map(|answer| Reply { homes: status.homes_among(&key, &answer.by), answer });
+                            .map(|answer| Reply { homes: status.homes_among(&key, &answer.by), answer })
+                            .map_err(|error| Failure {
+                                error,
+                                is_not_applied: not_applied == Some(reply.call),
+                            });
                         // The client may have disconnected.
                         drop(client.send(result));
                     }
@@ -382,6 +387,7 @@ impl Server {
                         None => self.storage_requests.push(request),
                     }
                 }
+                Output::Event(Event::NotApplied { call }) => not_applied = Some(call),
                 Output::Event(event) => self.on_event(&event),
                 Output::StartOver { seen, number } => {
                     self.stop_reason = Some(RunError::Outdated { seen, number });

@@ -98,6 +98,11 @@ impl RpbErrorResp {
         }
     }
 
+    /// Returns `false` only if a write that fails with this error has no effect.
+    pub fn may_be_done(&self) -> bool {
+        self.error_code().may_be_done() && !self.not_applied()
+    }
+
     /// Returns whether the node closes the connection after this error. A client needs to be told, because it
     /// may send its next request before it notices.
     pub fn ends_connection(&self) -> bool {

@@ -30,7 +30,7 @@ pub trait Node {
     fn new_request_id(&self) -> RequestId;
 
     /// Passes a request to the core, and returns its answer as filtered by [`Answer::shown_to_client`].
-    async fn execute(&self, step: Step) -> Result<Reply, ClientError>;
+    async fn execute(&self, step: Step) -> Result<Reply, Failure>;
 
     /// Returns `None` if the bucket type does not exist.
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable>;
@@ -64,8 +64,12 @@ impl Step {
         Self { op: after_attempts(self.op, self.request, earlier), ..self }
     }
 
-    pub async fn run(self, node: &impl Node) -> Result<Answer, ClientError> {
-        node.execute(self).await.map(|reply| reply.answer)
+    pub async fn run(self, node: &impl Node) -> Result<Answer, Failure> {
+        let is_get = matches!(self.op, ClientOp::Get(_));
+        match node.execute(self).await {
+            Ok(reply) => Ok(reply.answer),
+            Err(failure) => Err(Failure { is_not_applied: is_get || failure.is_not_applied, ..failure }),
+        }
     }
 }
 
@@ -90,6 +94,33 @@ pub struct Reply {
     pub homes: u8,
 }
 
+/// The error of a step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    pub error: ClientError,
+    /// Whether the step is known to have had no effect, whatever the kind of `error`.
+    pub is_not_applied: bool,
+}
+
+impl Failure {
+    /// Returns whether the error's code alone would leave a client in needless doubt.
+    fn needs_mark(&self) -> bool {
+        self.is_not_applied && ErrorCode::from(&self.error).may_be_done()
+    }
+}
+
+impl From<ClientError> for Failure {
+    fn from(error: ClientError) -> Self {
+        Self { error, is_not_applied: false }
+    }
+}
+
+impl From<Failure> for crate::pb::Refusal {
+    fn from(failure: Failure) -> Self {
+        if failure.needs_mark() { Self::NotApplied(failure.error) } else { Self::Failed(failure.error) }
+    }
+}
+
 /// The node cannot currently provide information about its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unavailable {
@@ -105,7 +136,7 @@ impl From<Unavailable> for crate::pb::Refusal {
 }
 
 /// Runs a get whose result the client sees.
-async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, ClientError> {
+async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, Failure> {
     match fill {
         Fill::Default => node.execute(get).await,
         Fill::Never => node.execute(get.unfilled()).await,
@@ -125,9 +156,9 @@ async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, ClientEr
 /// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail
 /// just because fewer than R nodes have the key. In that case one replica is enough, unless the client set a
 /// quorum explicitly.
-async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, ClientError> {
+async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, Failure> {
     let result = read.clone().unfilled().run(node).await;
-    let Err(ClientError::QuorumUnmet { got: 1.., .. }) = &result else {
+    let Err(Failure { error: ClientError::QuorumUnmet { got: 1.., .. }, .. }) = &result else {
         return result;
     };
     let ClientOp::Get(options) = &read.op else {
@@ -150,13 +181,13 @@ pub async fn update(
     change: ClientOp,
     timeout: Option<Duration>,
     returns_value: bool,
-) -> Result<Answer, ClientError> {
+) -> Result<Answer, Failure> {
     let ClientOp::Update { op, options, .. } = &change else {
         return Step::new(request, key, change, timeout).run(node).await;
     };
     // The core checks this too, but the flight recorder could not read back a deeper operation.
     if op.depth() > DEPTH_MAX {
-        return Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }));
+        return Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }).into());
     }
     let read = ClientOp::Get(ReadOptions { n: options.n, ..ReadOptions::default() });
     let changed = Step::new(request, key, change, timeout).run(node).await?;

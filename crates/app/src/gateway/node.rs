@@ -13,7 +13,7 @@ use cartwheel_core::{AdminOp, ClientError};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::limits::BODY_BYTES_MAX;
 use cartwheel_riak::props::{Owner, OwnerProps};
-use cartwheel_riak::serve::{Node, Reply, Step, Unavailable};
+use cartwheel_riak::serve::{Failure, Node, Reply, Step, Unavailable};
 use cartwheel_riak::{ContextFormat, TermFilter};
 use cartwheel_sim::internal::application::Ticket;
 use http::StatusCode;
@@ -28,7 +28,7 @@ pub enum Question {
 }
 
 pub enum Answered {
-    Executed(Result<Reply, ClientError>),
+    Executed(Result<Reply, Failure>),
     /// The properties, if the node knows the bucket type, and whether the node is serving requests.
     Props(Option<Box<OwnerProps>>, bool),
     Listed(Result<Vec<Entry>, ListingError>),
@@ -131,15 +131,19 @@ impl Node for SimulatedNode {
         RequestId(self.last_id.get())
     }
 
-    async fn execute(&self, step: Step) -> Result<Reply, ClientError> {
+    async fn execute(&self, step: Step) -> Result<Reply, Failure> {
         let request = step.request;
         let key = step.key.clone();
         let bytes = replacing_bytes(&step.op);
         let Answered::Executed(result) = self.ask(Question::Execute(step)).await else {
             unreachable!("{WRONG}")
         };
-        self.validity
-            .set(result.as_ref().err().map_or(Validity::Valid, |error| Validity::of(error, &key, bytes)));
+        self.validity.set(
+            result
+                .as_ref()
+                .err()
+                .map_or(Validity::Valid, |failure| Validity::of(&failure.error, &key, bytes)),
+        );
         result.map(|reply| Reply { answer: reply.answer.shown_to_client(request), ..reply })
     }
 

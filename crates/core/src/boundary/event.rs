@@ -92,4 +92,7 @@ pub enum Event {
     /// This node keeps the data of a stale or damaged store, because other members lack data too, and fetches
     /// the rest. Keys that were deleted and reaped in the meantime may reappear.
     OldDataKept,
+    /// The write of this call has had no effect, even if the kind of its error leaves that open. The reply is
+    /// the next output.
+    NotApplied { call: crate::id::CallId },
 }

@@ -7,12 +7,13 @@ use alloc::vec::Vec;
 
 use crate::membership::{Contact, Feature};
 
-const FEATURE_FIELDS: [(Feature, &str); 5] = [
+const FEATURE_FIELDS: [(Feature, &str); 6] = [
     (Feature::NumberedAttempts, "attempts=numbered"),
     (Feature::PackedContexts, "context=packed"),
     (Feature::RetainedTombstones, "tombstones=retained"),
     (Feature::Leases, "leases=granted"),
     (Feature::CancelledLeaves, "leaves=cancellable"),
+    (Feature::LagReports, "lags=reported"),
 ];
 const OFFERS_FIELD: &str = "forward=offer";
 /// Earlier releases expect this field last.
@@ -81,7 +82,7 @@ mod tests {
         );
         assert_eq!(
             Contact::default().announcing(Capabilities::ALL).address,
-            "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,forward=offer,ring=homes"
+            "attempts=numbered,context=packed,tombstones=retained,leases=granted,leaves=cancellable,lags=reported,forward=offer,ring=homes"
         );
     }
 

@@ -1,5 +1,5 @@
 //! Puts that start with a get: conditional puts (Riak's `if_none_match` and `if_not_modified`), and data type
-//! operations on a node that may be behind.
+//! operations.
 //!
 //! A conditional put is applied if the result of the get meets its condition. This is not atomic: two clients
 //! can both meet their condition at the same time. Their writes then become siblings, like any concurrent
@@ -9,8 +9,7 @@
 //! applied, so it is not checked again if the coordinator remembers the request, or the get finds its
 //! version.
 //!
-//! For a data type operation, the coordinator merges the result of the get into its own record. It does so if
-//! it has no [lease](super::leases), and before it tells a client that the element to remove does not exist.
+//! For a data type operation, the coordinator merges the result of the get into its own record.
 
 use super::Caller;
 use crate::boundary::{Answer, Condition, UnmetCondition};
@@ -30,7 +29,7 @@ pub(crate) struct ConditionalPut {
 #[derive(Clone, Debug)]
 pub(crate) enum ReadPurpose {
     Condition(Condition),
-    /// The local copy of a data type rejected the operation. The put fails if the get does.
+    /// The local copy of a data type rejected the operation, or is known to be stale. The put fails if the get does.
     Refused,
     /// This node may be behind. The put continues even if the get fails.
     CatchUp,

@@ -114,7 +114,7 @@ impl ForwardedPuts {
         let mut candidates = candidates(cx, &put);
         candidates.retain(|node| *node != cx.me());
         if candidates.is_empty() {
-            return answer_caller(cx, caller, Err(put.unless_in_doubt(ClientError::StorageFailed)));
+            return put.refuse(cx, caller, ClientError::StorageFailed);
         }
         let _never_returned = self.forward_to(cx, candidates, caller, put);
     }
@@ -203,6 +203,8 @@ impl ForwardedPuts {
         let index = forward.undecided.iter().position(|node| *node == from)?;
         forward.undecided.remove(index);
         let was_asked_last = index == forward.undecided.len();
+        forward.put.may_be_applied |=
+            matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
         let may_lag = error == ClientError::NotAMember;
         if may_lag && !forward.lagging.contains(&from) {
             forward.lagging.push(from);
@@ -260,7 +262,10 @@ impl ForwardedPuts {
     pub fn on_read_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, state: Siblings) -> OrphanedPut {
         let forward = self.running.get_mut(&op)?;
         let coordinator = forward.coordinator.as_mut()?;
-        let Some(dot) = forward.put.write.dot_in(&state, coordinator.dot) else {
+        let write = &forward.put.write;
+        let is_complete =
+            coordinator.dot.is_some() || !write.has_unknown_attempts(&state, cx.policy(&forward.put.key));
+        let Some(dot) = write.dot_in(&state, coordinator.dot).filter(|_| is_complete) else {
             let may_work = from == coordinator.node && !coordinator.has_ended;
             if !may_work && !coordinator.searched.contains(&from) {
                 coordinator.searched.push(from);
@@ -274,7 +279,14 @@ impl ForwardedPuts {
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
         let silence = forward.coordinator.as_ref().map(|chosen| cx.time().since(chosen.working_at));
+        let may_act_unasked = |node: &NodeId| {
+            let member = cx.env.cluster.members.get(node);
+            !member.is_some_and(|member| member.contact.value.capabilities().accepts_offers)
+                || planted_bugs::skips_handshake(cx)
+        };
+        forward.put.may_be_applied |= forward.undecided.iter().any(may_act_unasked);
         if cx.time() >= forward.put.expires_at || silence.is_some_and(|silence| silence >= patience(cx)) {
+            forward.put.may_be_applied |= forward.coordinator.is_some();
             let timeout = forward.put.timeout();
             self.fail(cx, op, timeout);
             return None;
@@ -285,10 +297,6 @@ impl ForwardedPuts {
         }
         if let Some(&silent) = forward.undecided.last() {
             cx.record_missed_reply(silent, forward.sent_at);
-            let member = cx.env.cluster.members.get(&silent);
-            let awaits_permission =
-                member.is_some_and(|member| member.contact.value.capabilities().accepts_offers);
-            forward.put.may_be_applied |= !awaits_permission || planted_bugs::skips_handshake(cx);
         }
         if cx.has(Flaw::RetryNewCoordinator) {
             planted_bugs::change_request_id(cx, &mut forward.put);
@@ -328,7 +336,7 @@ impl ForwardedPuts {
 
     fn fail(&mut self, cx: &mut Cx, op: OpId, error: ClientError) {
         if let Some(ForwardedPut { caller, put, .. }) = self.end(cx, op) {
-            answer_caller(cx, caller, Err(put.unless_in_doubt(error)));
+            put.refuse(cx, caller, error);
         }
     }
 

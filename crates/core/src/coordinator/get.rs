@@ -16,7 +16,7 @@
 //! | [`digests`] | large values, which only one replica sends in full |
 //! | [`hedging`] | read policies that delay some of the reads |
 //! | [`n_val`] | buckets with fewer than N replicas, now or earlier |
-//! | [`stale_homes`] | homes that may have missed a delete |
+//! | [`stale_homes`] | replicas that may have missed a write |
 //! | [`overload`] | replicas that reject reads |
 
 mod digests;
@@ -150,7 +150,7 @@ impl Gets {
         }
         get.send_delayed_reads(cx, op);
         get.read_from_former_homes(cx, op);
-        if get.is_read_before_update() {
+        if get.is_read_before_update() && !get.has_leases(cx) {
             get.read_from_fallback(cx, op);
         }
         cx.arm(get.timing.timer_at, Timer::Get(op));
@@ -293,9 +293,9 @@ impl Get {
     /// lacks. May send more reads.
     fn awaits_more_replies(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let searches_other_homes = self.search_other_homes(cx, op);
-        let doubts_stale_homes = self.double_check_stale_homes(cx, op);
-        let needs_all_replies = searches_other_homes || doubts_stale_homes || self.is_read_before_update();
-        self.awaits_state_of_digest(cx)
+        let needs_all_replies = searches_other_homes || self.may_miss_delete(cx);
+        self.awaits_intact_home(cx, op)
+            || self.awaits_state_of_digest(cx)
             || (needs_all_replies && self.reads.iter().any(|read| read.may_reply(cx)))
             || self.awaits_former_homes(cx)
     }

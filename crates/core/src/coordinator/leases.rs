@@ -1,36 +1,52 @@
-//! Leases, by which a node knows that it has every delete, so that it can update a data type without reading
-//! the key first.
+//! Tells a node who is *behind*: who may lack writes that have been acknowledged.
 //!
-//! An operation is applied to the coordinator's copy. If that copy has missed a delete, the deleted counts
-//! and grow-only elements come back. A read before each operation would prevent this, at the cost of a round
-//! trip. So a node that updates data types asks all members for a *lease*. A member grants it if it has no
-//! hints for the node, and until the lease expires, it acknowledges no delete that the node has not stored. A
-//! node with leases from all members has therefore stored every acknowledged delete.
+//! Only the coordinator of a write, or the node with its hint, knows who has missed it. So a node that lists
+//! keys or changes data types asks all members. Each reports its *lags*: for how long it has had writes that
+//! another node lacks. A listing then reads from the homes with the least lag.
 //!
-//! Restarts, pauses and partitions need no special handling, because the leases expire. A lease expires by
-//! whichever clock gets there first, because the monotonic one stops while a machine is suspended.
+//! A member that has nothing for the asking node also grants it a *lease*. Until that expires, the member
+//! acknowledges a delete only if this node or a majority of the homes has stored it. With leases from all
+//! members, a read of such a majority therefore finds every acknowledged delete.
+//!
+//! Restarts, pauses and partitions need no special handling, because reports and leases age. They do so by
+//! whichever clock is faster, because the monotonic one stops while a machine is suspended.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId};
 use crate::internal::Message;
 use crate::membership::Feature;
-use crate::time::{Instant, Now, WallTime};
+use crate::time::{Instant, Now};
 
-/// The request for a lease, and the grant. A member that denies the lease does not reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// The question who is behind, and its answers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LeaseMessage {
-    Ask { op: OpId },
-    Grant { op: OpId },
+    Ask {
+        op: OpId,
+    },
+    /// The lease of release 0.1.2, which promises every delete to the holder itself. Later releases do not
+    /// send it.
+    Grant {
+        op: OpId,
+    },
+    Report {
+        op: OpId,
+        grants_lease: bool,
+        lags: Lags,
+    },
 }
+
+/// For how long each node has lacked some write. Nodes that lack none have no entry.
+pub(crate) type Lags = BTreeMap<NodeId, Duration>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
-    round: Option<Round>,
-    /// This node is caught up until this time.
-    held_until: (Instant, WallTime),
+    /// The recent questions to all members, oldest first.
+    rounds: VecDeque<(OpId, Now)>,
+    reports: BTreeMap<NodeId, Report>,
     /// Whether the last finished round lacked a grant. This is assumed until the first round after a start
     /// succeeds, because a member may have been unreachable since before the restart.
     has_failed: bool,
@@ -42,10 +58,10 @@ pub(crate) struct Leases {
 }
 
 #[derive(Debug)]
-struct Round {
-    op: OpId,
-    began_at: Now,
-    unanswered: BTreeSet<NodeId>,
+struct Report {
+    asked_at: Now,
+    grants_lease: bool,
+    lags: Lags,
 }
 
 /// Returns how long the granting node honors a lease. The holder renews it after half of that time.
@@ -53,46 +69,64 @@ fn term(cx: &Cx) -> Duration {
     2 * cx.env.config.replica_timeout
 }
 
+fn age(cx: &Cx, time: Now) -> Duration {
+    cx.time().since(time.monotonic).max(Duration::from_micros(cx.now.wall.0.saturating_sub(time.wall.0)))
+}
+
+pub(crate) fn raise_lag(lags: &mut Lags, node: NodeId, lag: Duration) {
+    let known = lags.entry(node).or_default();
+    *known = lag.max(*known);
+}
+
 impl Leases {
-    /// Asks all members for a new lease, unless this node has just done so.
+    /// Asks all members for a new report, unless this node has just done so.
     pub fn renew(cx: &mut Cx) {
-        let is_due = |round: &Round| cx.time().since(round.began_at.monotonic) >= term(cx) / 2;
+        let last = cx.env.leases.rounds.back().map(|(_, asked_at)| *asked_at);
         // Without hints, no member knows what another one has missed.
-        if !cx.env.leases.round.as_ref().is_none_or(is_due)
+        if last.is_some_and(|asked_at| age(cx, asked_at) < term(cx) / 2)
             || !cx.env.config.healing.hints
             || !cx.env.cluster.has_feature(Feature::Leases)
         {
             return;
         }
         let op = cx.next_op();
-        let me = cx.me();
-        let peers: BTreeSet<NodeId> = cx.env.cluster.active().filter(|member| *member != me).collect();
-        for &peer in &peers {
+        for peer in cx.active_peers().collect::<Vec<_>>() {
             cx.send(peer, Message::Lease(LeaseMessage::Ask { op }));
         }
-        let round = Round { op, began_at: cx.now, unanswered: peers };
-        let last = cx.env.leases.round.replace(round);
-        cx.env.leases.has_failed = last.is_none_or(|round| !round.unanswered.is_empty());
-        Self::on_grant(cx, me, op);
+        cx.env.leases.has_failed = !Self::have_all_granted(cx, |asked_at| Some(asked_at) == last);
+        let now = cx.time();
+        let leases = &mut cx.env.leases;
+        leases.reports.retain(|peer, _| cx.env.cluster.is_active(*peer));
+        leases.rounds.retain(|(_, asked_at)| now.since(asked_at.monotonic) < cx.env.config.request_timeout);
+        leases.rounds.push_back((op, cx.now));
     }
 
-    pub fn on_grant(cx: &mut Cx, from: NodeId, op: OpId) {
-        // The holder gives up a quarter of the term, because the clocks of two nodes run at different rates.
-        let usable = term(cx) * 3 / 4;
+    pub fn on_report(cx: &mut Cx, from: NodeId, op: OpId, grants_lease: bool, lags: Lags) {
         let leases = &mut cx.env.leases;
-        let Some(round) = leases.round.as_mut().filter(|round| round.op == op) else { return };
-        round.unanswered.remove(&from);
-        if round.unanswered.is_empty() {
-            let Now { monotonic, wall } = round.began_at;
-            leases.held_until =
-                (monotonic + usable, WallTime(wall.0.saturating_add(usable.as_micros() as u64)));
-            leases.has_failed = false;
+        let Some(&(_, asked_at)) = leases.rounds.iter().rfind(|(round, _)| *round == op) else { return };
+        if leases.reports.get(&from).is_none_or(|known| known.asked_at.monotonic <= asked_at.monotonic) {
+            leases.reports.insert(from, Report { asked_at, grants_lease, lags });
+        }
+        if cx.env.leases.has_failed && Self::are_held(cx) {
+            cx.env.leases.has_failed = false;
         }
     }
 
-    pub fn is_caught_up(&self, now: Now) -> bool {
-        let (monotonic, wall) = self.held_until;
-        now.monotonic < monotonic && now.wall < wall
+    /// Returns whether this node has a lease from every other member.
+    pub fn are_held(cx: &Cx) -> bool {
+        // The holder gives up a quarter of the term, because the clocks of two nodes run at different rates.
+        Self::have_all_granted(cx, |asked_at| age(cx, asked_at) < term(cx) * 3 / 4)
+    }
+
+    fn have_all_granted(cx: &Cx, is_recent: impl Fn(Now) -> bool) -> bool {
+        let mut reports = cx.active_peers().map(|peer| cx.env.leases.reports.get(&peer));
+        reports.all(|report| report.is_some_and(|report| report.grants_lease && is_recent(report.asked_at)))
+    }
+
+    /// Returns what `peer` has reported, if it was asked at most `age_max` ago.
+    pub fn lags_reported_by<'a>(cx: &'a Cx, peer: NodeId, age_max: Duration) -> Option<&'a Lags> {
+        let report = cx.env.leases.reports.get(&peer)?;
+        (age(cx, report.asked_at) <= age_max).then_some(&report.lags)
     }
 
     /// Returns whether a member may have writes that this node will not get soon.
@@ -100,23 +134,25 @@ impl Leases {
         self.has_failed
     }
 
-    /// `has_open_delete` is whether this node has acknowledged a delete, or is about to, that `from` has not
-    /// stored yet.
-    pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, has_open_delete: bool) {
+    /// `has_open_delete` is whether this node has acknowledged a delete, or is about to, that neither `from`
+    /// nor a majority of the homes has stored yet.
+    pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, has_open_delete: bool, lags: Lags) {
+        if !cx.env.cluster.has_feature(Feature::LagReports) {
+            return;
+        }
         let now = cx.time();
         let end = now + term(cx);
         let leases = &mut cx.env.leases;
         leases.granted_until.retain(|_, until| now < *until);
         leases.refused_until.retain(|_, until| now < *until);
-        if cx.env.hint_totals.has_hints(from) || leases.refused_until.contains_key(&from) {
-            return;
+        let is_behind = cx.env.hint_totals.has_hints(from) || leases.refused_until.contains_key(&from);
+        if !is_behind {
+            // Later deletes wait even if an open one prevents this grant. Otherwise a steady stream of deletes
+            // would prevent every grant.
+            leases.granted_until.insert(from, end);
         }
-        // Later deletes wait even if this request is denied. Otherwise a steady stream of deletes would
-        // prevent every grant.
-        leases.granted_until.insert(from, end);
-        if !has_open_delete {
-            cx.send(from, Message::Lease(LeaseMessage::Grant { op }));
-        }
+        let grants_lease = !is_behind && !has_open_delete;
+        cx.send(from, Message::Lease(LeaseMessage::Report { op, grants_lease, lags }));
     }
 
     /// Returns the time until which `peer` may rely on this node.

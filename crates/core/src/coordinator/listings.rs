@@ -20,6 +20,7 @@
 
 mod merge;
 mod plan;
+mod survey;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -28,7 +29,11 @@ use alloc::vec::Vec;
 
 use self::merge::{PartBuilder, Source};
 use self::plan::{UncoveredPartition, plan};
+use self::survey::{Progress, Survey, assumed_lag};
+use crate::boundary::ReadOptions;
 use crate::bucket::Bucket;
+use crate::coordinator::leases::{Lags, Leases};
+use crate::coordinator::quorum::Needs;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
@@ -56,6 +61,9 @@ pub(crate) struct Listings {
 struct ActiveListing {
     query: Query,
     homes: HomeCounts,
+    /// `None` once the streams have been planned.
+    survey: Option<Survey>,
+    lags: Lags,
     /// `None` if the caller wants all entries.
     entries_left: Option<u32>,
     streams: Vec<Stream>,
@@ -113,30 +121,68 @@ impl Listings {
         self.running.len()
     }
 
-    pub fn begin(&mut self, cx: &mut Cx, call: CallId, request: Listing) {
+    /// Starts a listing. `lags` are those of this node's own writes.
+    pub fn begin(&mut self, cx: &mut Cx, call: CallId, request: Listing, lags: Lags) {
         let Listing { query, after, limit, timeout } = request;
         let expires_at = cx.time() + timeout.unwrap_or(TIMEOUT);
         if self.running.len() >= LISTINGS_MAX as usize {
             return reply(cx, call, Err(ListingError::Overloaded { limit: LISTINGS_MAX }));
         }
-        let mut listing = ActiveListing {
+        let survey = Survey {
+            op: cx.next_op(),
+            began_at: cx.time(),
+            timer_at: cx.time(),
+            patience: expires_at.since(cx.time()).min(cx.env.config.request_timeout) / 2,
+            allows_minority: reads_one_replica(cx, &query),
+        };
+        let listing = ActiveListing {
+            survey: Some(survey),
+            lags,
             homes: HomeCounts::of(cx, &query),
             query,
             entries_left: limit,
             streams: Vec::new(),
             failed_homes: BTreeMap::new(),
-            last: after.clone(),
+            last: after,
             part: PartBuilder::default(),
             is_part_requested: true,
             expires_at,
         };
-        let all: Vec<Partition> = (0..cx.env.cluster.ring.partitions()).map(Partition).collect();
-        match listing.plan_streams(cx, &all, after.as_ref()) {
-            Ok(streams) => listing.streams = streams,
-            Err(error) => return reply(cx, call, Err(error)),
-        }
         cx.arm(expires_at, Timer::Listing(call));
         self.running.insert(call, listing);
+        self.continue_survey(cx, call);
+    }
+
+    /// Continues the listings that wait for the members' reports.
+    pub fn on_report(&mut self, cx: &mut Cx) {
+        for call in self.running.keys().copied().collect::<Vec<_>>() {
+            self.continue_survey(cx, call);
+        }
+    }
+
+    fn continue_survey(&mut self, cx: &mut Cx, call: CallId) {
+        let Some(listing) = self.running.get_mut(&call) else { return };
+        let Some(mut survey) = listing.survey.take() else { return };
+        cx.disarm(survey.timer_at, Timer::ListingPage(survey.op));
+        Leases::renew(cx);
+        let streams = match survey.poll(cx, &mut listing.lags) {
+            Progress::Waiting => {
+                if survey.timer_at <= cx.time() {
+                    survey.timer_at = cx.time() + cx.env.config.replica_timeout.min(survey.patience);
+                }
+                listing.survey = Some(survey);
+                return cx.arm(survey.timer_at, Timer::ListingPage(survey.op));
+            }
+            Progress::NoQuorum => Err(ListingError::Uncovered { partition: Partition(0) }),
+            Progress::Done => {
+                let all: Vec<Partition> = (0..cx.env.cluster.ring.partitions()).map(Partition).collect();
+                listing.plan_streams(cx, &all, listing.last.as_ref())
+            }
+        };
+        match streams {
+            Ok(streams) => listing.streams = streams,
+            Err(error) => return self.end(cx, call, error),
+        }
         self.advance(cx, call);
     }
 
@@ -150,6 +196,9 @@ impl Listings {
     pub fn cancel(&mut self, cx: &mut Cx, call: CallId) {
         let Some(listing) = self.running.remove(&call) else { return };
         cx.disarm(listing.expires_at, Timer::Listing(call));
+        if let Some(survey) = listing.survey {
+            cx.disarm(survey.timer_at, Timer::ListingPage(survey.op));
+        }
         for pending in listing.streams.into_iter().filter_map(|stream| stream.pending) {
             cx.disarm(pending.timer_at, Timer::ListingPage(pending.op));
         }
@@ -173,7 +222,7 @@ impl Listings {
 
     /// Retries a request for a page that has timed out. After the second timeout, other homes take over.
     pub fn on_page_timeout(&mut self, cx: &mut Cx, op: OpId) {
-        let Some((_, listing, index)) = self.waiting_for(op) else { return };
+        let Some((_, listing, index)) = self.waiting_for(op) else { return self.on_report(cx) };
         let Stream { node, n, pending: Some(pending), .. } = &mut listing.streams[index] else { return };
         match pending.attempt {
             Attempt::First => {}
@@ -276,7 +325,7 @@ impl Listings {
     /// Sends the next part to the caller if it is complete, and otherwise requests the missing pages.
     fn advance(&mut self, cx: &mut Cx, call: CallId) {
         let Some(listing) = self.running.get_mut(&call) else { return };
-        if !listing.is_part_requested {
+        if !listing.is_part_requested || listing.survey.is_some() {
             return;
         }
         let most = listing.entries_left.map_or(usize::MAX, |left| left as usize);
@@ -321,7 +370,8 @@ impl Listings {
 }
 
 impl ActiveListing {
-    /// Returns streams that read the rest of the listing in these partitions from available homes.
+    /// Returns streams that read the rest of the listing in these partitions from the available homes that
+    /// are least behind.
     fn plan_streams(
         &self,
         cx: &Cx,
@@ -333,12 +383,18 @@ impl ActiveListing {
             let recovers = node == cx.me() && cx.env.recovering.contains(&partition);
             !has_failed && !recovers && (node == cx.me() || !cx.env.is_unavailable(node))
         };
-        let homes = |partition, n| {
+        let available = |partition, n| {
             let homes = cx.env.cluster.ring.read_homes(partition, n).iter().copied();
             homes.filter(move |home| is_available(*home, partition))
         };
+        let lag = |node: NodeId| self.lags.get(&node).copied().unwrap_or_default();
+        let homes = |partition, n| {
+            let least = available(partition, n).map(lag).min();
+            available(partition, n).filter(move |home| Some(lag(*home)) == least)
+        };
         let HomeCounts { least, now } = self.homes;
-        let has_first_home = |partition: &Partition| homes(*partition, least).next().is_some();
+        let has_first_home =
+            |partition: &Partition| available(*partition, least).any(|home| lag(home) <= assumed_lag(cx));
         let (with_first_home, others): (Vec<Partition>, Vec<Partition>) =
             partitions.iter().copied().partition(has_first_home);
         let mut streams = Vec::new();
@@ -356,6 +412,18 @@ impl ActiveListing {
         }
         Ok(streams)
     }
+}
+
+/// Returns whether the bucket of `query`, or else its type, has R = 1.
+fn reads_one_replica(cx: &Cx, query: &Query) -> bool {
+    let defaults = cx.env.config.effective_props();
+    let props = match query {
+        Query::Keys { bucket, .. } | Query::Index { bucket, .. } => {
+            cx.env.cluster.effective_props_of(bucket, &defaults)
+        }
+        Query::Buckets { bucket_type } => cx.env.cluster.effective_props_of_type(bucket_type, &defaults),
+    };
+    Needs::of_read(&ReadOptions::default(), &props).is_ok_and(|needs| needs.total == 1)
 }
 
 impl HomeCounts {

@@ -20,14 +20,14 @@
 //! | [`retries`] | clients that send the same request again |
 //! | [`restart`] | a ring that changes during the put |
 //! | [`local_errors`] | a local store that fails or rejects the write |
-//! | [`deletes`] | deletes that a home must not miss |
+//! | [`overlap`] | writes that have met W, but that a read could miss |
 //! | [`merge`] | imports, whose versions already have dots |
 
-mod deletes;
 mod hints;
 mod inspection;
 mod local_errors;
 mod merge;
+mod overlap;
 mod planted_bugs;
 mod request;
 mod restart;
@@ -73,7 +73,7 @@ pub(crate) struct Puts {
 
 impl Puts {
     /// Starts a put by handing the write to the local store.
-    pub fn start(&mut self, cx: &mut Cx, caller: Caller, request: PutRequest) {
+    pub fn start(&mut self, cx: &mut Cx, caller: Caller, mut request: PutRequest) {
         let identity = request.write.identity();
         let waiting = WaitingCaller::new(caller, &request);
         let earlier_dot = match self.recognize_retry(cx, identity, &request, waiting) {
@@ -81,13 +81,14 @@ impl Puts {
             Retry::Of(dot) => Some(dot),
             Retry::Handled => return,
         };
+        request.may_be_applied |= earlier_dot.is_some();
         if cx.time() > request.expires_at {
             // This node was paused. Meanwhile the client may have retried the write elsewhere, and
             // overwritten it.
-            return answer_caller(cx, caller, Err(request.timeout()));
+            return request.refuse(cx, caller, request.timeout());
         }
         if let Some(error) = request.unreachable_quorum(cx) {
-            return answer_caller(cx, caller, Err(error));
+            return request.refuse(cx, caller, error);
         }
         cx.env.retry_budget.on_request();
         // With W = 1, this disk may get the only copy. Note that, because if the disk proves to be an old
@@ -179,11 +180,9 @@ impl Puts {
                 self.restart(cx, op, &[]);
                 return;
             }
-            // Two cases wait although W is met. A write that only this node has waits until the note made in
-            // `start` is on disk. A delete waits for replicas that were promised to miss no
-            // deletes for a while (a lease).
+            // A write that only this node has waits until the note made in `start` is on disk.
             let is_only_copy = put.tally.by() == [cx.me()];
-            if (is_only_copy && cx.startup.holds_back_unreplicated_writes()) || put.awaits_lease_holder(cx) {
+            if (is_only_copy && cx.startup.holds_back_unreplicated_writes()) || put.awaits_homes(cx, op) {
                 return;
             }
             let NewState { siblings, dot } = put.new_state.clone().unwrap_or_default();

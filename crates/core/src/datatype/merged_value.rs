@@ -83,6 +83,14 @@ impl MergedValue {
         Ok(value)
     }
 
+    /// Like [`Self::updated`], for an operation that the value already contains.
+    pub(crate) fn unchanged(&self, edit: Edit<'_>) -> DataType {
+        let mut value =
+            self.value.as_deref().cloned().unwrap_or_else(|| DataType::new(edit.mutation.op.kind()));
+        value.clock.insert(self.content_dot(value.clock(), edit.dot));
+        value
+    }
+
     /// Returns the dot for the content written by the version `dot`. Adding it to the clock also covers all
     /// earlier dots of its actor, so none of those may belong to expired content.
     fn content_dot(&self, clock: &VersionVector, dot: Dot) -> Dot {

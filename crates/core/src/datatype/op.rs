@@ -105,10 +105,6 @@ impl Op {
         }
     }
 
-    pub(crate) fn has_increment(&self) -> bool {
-        matches!(self, Self::Counter(_)) || self.any_field(|op| matches!(op, FieldOp::Counter(_)))
-    }
-
     pub(crate) fn removes_fields(&self) -> bool {
         let removes = |op: &MapOp| !op.removes.is_empty();
         matches!(self, Self::Map(op) if removes(op))

@@ -18,6 +18,8 @@ pub enum Feature {
     Leases,
     /// A member whose leave was cancelled stays.
     CancelledLeaves,
+    /// Members report which nodes lack their writes.
+    LagReports,
 }
 
 impl Cluster {

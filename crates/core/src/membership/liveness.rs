@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 use core::time::Duration;
 
+use crate::config::Config;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::id::NodeId;
@@ -21,6 +22,10 @@ pub(crate) struct Liveness {
     peers: NodeMap<Peer>,
     /// Whether the timer for the next pings is armed.
     pub is_probing: bool,
+    /// When any peer was last heard.
+    last_contact: Option<Instant>,
+    /// When this node last heard a peer after it had heard none for a while.
+    pub rejoined_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,7 +47,7 @@ struct Peer {
 impl Liveness {
     pub fn new(me: NodeId, members: impl Iterator<Item = NodeId>) -> Self {
         let peers = members.filter(|member| *member != me).map(|member| (member, Peer::default()));
-        Self { peers: peers.collect(), is_probing: false }
+        Self { peers: peers.collect(), is_probing: false, last_contact: None, rejoined_at: None }
     }
 
     /// Sets the peers, and forgets the nodes that are not in `members`.
@@ -83,6 +88,16 @@ impl Liveness {
         peer.missed_requests = 0;
         peer.pings = 0;
         core::mem::take(&mut peer.is_suspected)
+    }
+
+    /// Records a message from any peer, and notes if it ends a time in which this node was cut off or paused.
+    pub fn on_contact(&mut self, now: Instant, config: &Config) {
+        let silence = now.since(self.last_contact.replace(now).unwrap_or(now));
+        let suspects_many = || self.suspected().count() >= self.peers.entries().len().min(3);
+        // The failure detector gets an answer from some peer in almost every interval.
+        if silence >= 2 * config.swim_interval || (silence >= config.replica_timeout && suspects_many()) {
+            self.rejoined_at = Some(now);
+        }
     }
 
     pub fn round_trip(&self, node: NodeId) -> Duration {

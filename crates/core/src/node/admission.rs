@@ -2,7 +2,7 @@
 
 use super::Machines;
 use crate::boundary::{ClientError, ClientRequest};
-use crate::coordinator::{Caller, PutRequest, SloppyReads, answer_caller};
+use crate::coordinator::{Caller, PutRequest, SloppyReads};
 use crate::cx::Cx;
 use crate::membership::Cluster;
 use crate::overload::Work;
@@ -51,7 +51,7 @@ impl Machines {
     pub(super) fn serve_waiting_clients(&mut self, cx: &mut Cx) {
         let now = cx.time();
         for client in self.waiting_clients.extract_if(.., |client| client.expires_at <= now) {
-            cx.reply(client.request.call, Err(ClientError::Timeout { needed: 1, got: 0 }));
+            cx.refuse(client.request.call, ClientError::Timeout { needed: 1, got: 0 });
         }
         if !self.waiting_clients.is_empty() && self.gossip.serves(cx.env, cx.startup) {
             for client in core::mem::take(&mut self.waiting_clients) {
@@ -75,10 +75,11 @@ impl Machines {
     }
 
     /// Returns whether this node has memory for the put, and a store that keeps up. A retry of a put that it
-    /// knows needs neither.
+    /// knows needs neither, unless the store hangs and a number makes the retry safe elsewhere.
     pub(super) fn may_coordinate(&self, cx: &Cx, put: &PutRequest) -> bool {
         let keeps_up = !cx.storage_is_stalled() && cx.admits_update(&put.key, Work::New);
-        (cx.storage_has_room_for_values() && keeps_up) || self.puts.knows(put)
+        let may_move = cx.storage_is_stalled() && put.write.attempt() > 0;
+        (cx.storage_has_room_for_values() && keeps_up) || (self.puts.knows(put) && !may_move)
     }
 
     /// Forwards a put that this node should coordinate only as a last resort.
@@ -95,8 +96,7 @@ impl Machines {
     ) {
         let Some((caller, put)) = returned_put else { return };
         if (cx.storage_is_far_behind() || !cx.admits_update(&put.key, Work::New)) && !self.puts.knows(&put) {
-            let error = put.unless_in_doubt(cx.overloaded_error());
-            return answer_caller(cx, caller, Err(error));
+            return put.refuse(cx, caller, cx.overloaded_error());
         }
         self.coordinate(cx, caller, put);
     }

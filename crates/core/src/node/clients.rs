@@ -122,8 +122,7 @@ fn write_of_value(cx: &Cx, request: RequestId, context: Context, value: Value, t
 fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op, ttl: u32) -> Write {
     let (context, attempt) = Context::split_attempt(context, request);
     // The feature flag of leases also says that all members can prune attempt numbers from causal histories.
-    let is_useful = |_: &Context| op.has_increment() && cx.env.cluster.has_feature(Feature::Leases);
-    let attempt = attempt.filter(is_useful).unwrap_or_default();
+    let attempt = attempt.filter(|_| cx.env.cluster.has_feature(Feature::Leases)).unwrap_or_default();
     let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
     // If the put is forwarded to an earlier release, that node uses `written_at` to decide whether the stored
     // value has expired. So this must be the cluster's time, not this node's.

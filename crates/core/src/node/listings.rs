@@ -12,7 +12,7 @@ impl Machines {
     pub(super) fn on_listing(&mut self, cx: &mut Cx, ListingRequest { call, op }: ListingRequest) {
         match op {
             ListingOp::Begin(listing) => match self.check_listing(cx, &listing.query) {
-                Ok(()) => self.listings.begin(cx, call, *listing),
+                Ok(()) => self.listings.begin(cx, call, *listing, self.lags(cx)),
                 Err(error) => cx.out.push(Output::Coverage(ListingReply { call, result: Err(error) })),
             },
             ListingOp::Next => self.listings.next(cx, call),

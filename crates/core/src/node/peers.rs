@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 use super::Machines;
 use crate::anti_entropy::ExchangeServer;
 use crate::compat::rescued_write;
+use crate::coordinator::leases::{Lags, LeaseMessage, Leases, raise_lag};
 use crate::cx::Cx;
 use crate::id::NodeId;
 use crate::internal::Message;
@@ -26,6 +27,7 @@ impl Machines {
         }
         // These reports come from the local driver, so they do not show that the peer is alive.
         if !matches!(message, Message::Link(LinkMessage::RoundTrip(_) | LinkMessage::Connected(_))) {
+            cx.env.liveness.on_contact(cx.now.monotonic, &cx.env.config);
             cx.end_suspicion(from);
         }
         match message {
@@ -65,6 +67,30 @@ impl Machines {
         self.quarantine_when_safe(cx);
         self.reject_waiting_clients(cx, &known);
         self.serve_waiting_clients(cx);
+    }
+
+    fn on_lease(&mut self, cx: &mut Cx, from: NodeId, message: LeaseMessage) {
+        match message {
+            LeaseMessage::Ask { op } => {
+                Leases::on_ask(cx, from, op, self.puts.has_open_delete(cx.me(), from), self.lags(cx))
+            }
+            LeaseMessage::Grant { op } => Leases::on_report(cx, from, op, true, Lags::new()),
+            LeaseMessage::Report { op, grants_lease, lags } => {
+                Leases::on_report(cx, from, op, grants_lease, lags);
+                self.listings.on_report(cx);
+            }
+        }
+    }
+
+    /// Returns for how long this node has had writes that others lack.
+    pub(super) fn lags(&self, cx: &Cx) -> Lags {
+        // Nobody has acknowledged what this node stored while it was cut off.
+        let rejoined_at = cx.env.liveness.rejoined_at.unwrap_or_default();
+        let mut lags = Lags::new();
+        for (node, since) in self.hints.waiting_since(cx).chain(self.puts.overdue_homes(cx)) {
+            raise_lag(&mut lags, node, cx.time().since(since.max(rejoined_at)));
+        }
+        lags
     }
 
     fn on_anti_entropy(&mut self, cx: &mut Cx, from: NodeId, message: AntiEntropyMessage) {

@@ -7,48 +7,37 @@ use super::Machines;
 use crate::boundary::{Answer, ClientError, Condition, QuorumKind, ReadOptions};
 use crate::coordinator::quorum::GetNeeds;
 use crate::coordinator::{
-    Caller, CheckedPut, ConditionalPut, GetCaller, LeaseMessage, Leases, PutRequest, ReadPurpose,
-    answer_caller,
+    Caller, CheckedPut, ConditionalPut, GetCaller, Leases, PutRequest, ReadPurpose, answer_caller,
 };
 use crate::cx::Cx;
 use crate::datatype::Op;
 use crate::flaw::Flaw;
-use crate::id::NodeId;
 use crate::pending_storage::Waiter;
 use crate::replica::WriteContent;
 use crate::time::Instant;
 
 impl Machines {
-    /// Reads the key before a data type operation, if this home may have missed a delete. Returns `true` if
-    /// the put now waits for that read.
+    /// Reads the key before a data type operation, because this node's copy may lack acknowledged writes.
+    /// Returns `true` if the put now waits for that read.
     pub(super) fn catch_up_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
         let WriteContent::Changed(mutation) = &put.write.value else { return false };
         if cx.has(Flaw::AssignmentIgnoresContext) && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
         {
             return false;
         }
-        // A *lease* is a member's short-lived promise that this node has missed none of its deletes.
+        // With leases, the read needs only the nearest homes.
         Leases::renew(cx);
-        if cx.env.leases.is_caught_up(cx.now) || !cx.is_home(&put.key) || self.puts.knows(put) {
+        if self.puts.knows(put) {
             return false;
         }
-        // The put can continue without the read, so the read gets only a quarter of the time.
-        let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 4;
+        // The put can continue without the read, so the read gets only half of the time.
+        let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 2;
         let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp, put.clone());
         self.read_for_put(cx, waiting, give_up_at).is_ok()
     }
 
-    pub(super) fn on_lease(&mut self, cx: &mut Cx, from: NodeId, message: LeaseMessage) {
-        match message {
-            LeaseMessage::Ask { op } => {
-                Leases::on_ask(cx, from, op, self.puts.has_open_delete(cx.me(), from));
-            }
-            LeaseMessage::Grant { op } => Leases::on_grant(cx, from, op),
-        }
-    }
-
-    /// Reads the key of an operation that the local copy of a data type has rejected, and then tries the
-    /// operation again.
+    /// Reads the key of an operation that cannot rely on the local copy of a data type, and then tries the
+    /// operation. If the read fails, so does the operation.
     pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) {
         let waiting = ConditionalPut::new(caller, ReadPurpose::Refused, put.clone());
         if let Err(error) = self.read_for_put(cx, waiting, put.expires_at) {
@@ -59,8 +48,8 @@ impl Machines {
     /// Fails an operation with the error of its get. "No such element" could be wrong, and the client would
     /// conclude that there is nothing to remove.
     fn fail_unread_change(&self, cx: &mut Cx, caller: Caller, put: &PutRequest, error: ClientError) {
-        let error = if self.puts.knows(put) { put.timeout() } else { put.unless_in_doubt(error) };
-        answer_caller(cx, caller, Err(error));
+        let may_be_applied = put.may_be_applied || self.puts.knows(put);
+        PutRequest { may_be_applied, ..put.clone() }.refuse(cx, caller, error);
     }
 
     /// Starts the get that must come before a put. It uses the default R.
@@ -86,11 +75,15 @@ impl Machines {
         match (purpose, result) {
             (ReadPurpose::Condition(_), Ok(_)) if is_applied => self.coordinate_or_forward(cx, caller, put),
             (ReadPurpose::Condition(condition), Ok(read)) => self.put_if(cx, caller, put, &condition, read),
-            (ReadPurpose::Condition(_), Err(error)) => answer_caller(cx, caller, Err(error)),
+            (ReadPurpose::Condition(_), Err(error)) => put.refuse(cx, caller, error),
             (ReadPurpose::Refused | ReadPurpose::CatchUp, Ok(read)) => {
                 // Only a complete state may be merged.
                 if read.seen.is_none() && !read.siblings.is_empty() {
                     cx.merge(put.key.clone(), read.siblings, None, Waiter::Ignored);
+                    if !cx.is_home(&put.key) {
+                        // If the operation is rejected, this copy gets no hint.
+                        self.handoff.schedule_check(cx, cx.env.cluster.ring.partition(put.key.token()));
+                    }
                 }
                 self.puts.start(cx, caller, PutRequest { has_read: true, ..put });
             }
@@ -120,12 +113,16 @@ impl Machines {
     /// would then retry it elsewhere, and the other nodes would not learn for a long time that this one has
     /// applied it too.
     fn change_without_read(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+        if cx.is_rejoining() {
+            // The copy is almost certainly stale, and the homes are about to be reachable again.
+            return self.read_for_refused_put(cx, caller, &put);
+        }
         let reachable =
             cx.env.cluster.active().filter(|member| !cx.env.liveness.ignores_pings(*member)).count();
         match u8::try_from(reachable) {
             Ok(got) if got < put.needs.total => {
                 let error = ClientError::QuorumUnmet { quorum: QuorumKind::W, needed: put.needs.total, got };
-                answer_caller(cx, caller, Err(error));
+                put.refuse(cx, caller, error);
             }
             _ => self.puts.start(cx, caller, put),
         }

@@ -66,21 +66,36 @@ impl Write {
         }
     }
 
+    /// Returns the number of earlier attempts that may have been applied, or 0 if the client does not count them.
+    pub(crate) fn attempt(&self) -> u64 {
+        self.context.0.attempt_of(self.request)
+    }
+
+    fn has_created(&self, version: &Version) -> bool {
+        version.request == self.request
+            && !version.has_expired()
+            && match &self.value {
+                WriteContent::Value(value) => *value == version.value,
+                WriteContent::Changed(_) => matches!(version.value, Value::DataType(_)),
+            }
+    }
+
+    /// Returns whether `state` shows an earlier attempt of this write, but not the one just before it. The
+    /// attempts in between may have versions elsewhere, which would outlive a delete of the known one. So the
+    /// write needs a new version, whose number supersedes them.
+    pub(crate) fn has_unknown_attempts(&self, state: &Siblings, policy: Policy) -> bool {
+        let attempt = self.attempt();
+        attempt > 1
+            && state.versions().iter().all(|version| version.past.attempt_of(self.request) < attempt - 1)
+            && state.visible(policy).versions().iter().any(|version| self.has_created(version))
+    }
+
     /// Returns the dot of this write if it has already been applied: `state` contains its version, or covers
     /// `earlier_dot`. If a numbered attempt of it has been replaced, returns the dot of the replacement.
     pub(crate) fn dot_in(&self, state: &Siblings, earlier_dot: Option<Dot>) -> Option<Dot> {
-        let is_own = |version: &&Version| {
-            version.request == self.request
-                && !version.has_expired()
-                && match &self.value {
-                    WriteContent::Value(value) => *value == version.value,
-                    WriteContent::Changed(_) => matches!(version.value, Value::DataType(_)),
-                }
-        };
+        let is_own = |version: &&Version| self.has_created(version);
         let is_known = |dot: &Dot| state.counter(dot.actor) >= dot.counter;
-        let is_successor = |version: &&Version| {
-            matches!(self.value, WriteContent::Value(_)) && version.past.attempt_of(self.request) > 0
-        };
+        let is_successor = |version: &&Version| version.past.attempt_of(self.request) > 0;
         let own = state.versions().iter().find(is_own).map(|version| version.dot);
         own.or(earlier_dot.filter(is_known)).or_else(|| Some(state.versions().iter().find(is_successor)?.dot))
     }

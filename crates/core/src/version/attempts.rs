@@ -9,6 +9,9 @@
 //! Attempts can have different histories, because each also replaces what its coordinator had. If only the
 //! earlier attempt has replaced some write, it leaves a tombstone like that of an expired value, so that this
 //! write stays replaced.
+//!
+//! The earlier attempt of a data type operation always leaves such a tombstone. Another home may have built on
+//! its content, which is the same problem as a value that has expired here and was renewed there.
 
 #[cfg(test)]
 mod laws;
@@ -87,12 +90,17 @@ impl VersionVector {
 impl Version {
     /// Returns whether this version is, or has replaced, a later attempt of the request that wrote `other`.
     ///
-    /// This is never the case if `other` is a data type, even an expired one, because its version also
-    /// contains the operations of other requests.
+    /// The version of a data type also contains the operations of other requests. So if `other` is one, this
+    /// version must cover all of those as well, and `other` must not have expired.
     pub fn knows_later_attempt_of(&self, other: &Self) -> bool {
-        !matches!(other.value, Value::DataType(_))
-            && !other.dot.actor.is_change_lane()
-            && self.past.attempt_of(other.request) > other.past.attempt_of(other.request)
+        if self.past.attempt_of(other.request) <= other.past.attempt_of(other.request) {
+            return false;
+        }
+        let Value::DataType(value) = &other.value else { return !other.dot.actor.is_change_lane() };
+        let own: VersionVector = [other.dot].into_iter().collect();
+        let merged = value.clock().actor_entries().iter().filter(|dot| !own.contains_version_of(**dot));
+        other.dot.actor.is_change_lane()
+            && merged.chain(other.past.actor_entries()).all(|dot| self.past.contains_version_of(*dot))
     }
 }
 
@@ -123,7 +131,7 @@ impl Siblings {
                 written_at: WallTime(0),
                 ..old.clone()
             };
-            (!successors(old).any(knows_all)).then(ended)
+            (old.dot.actor.is_change_lane() || !successors(old).any(knows_all)).then(ended)
         };
         let must_change = |old: &'a Version| is_earlier(old) && remainder(old).as_ref() != Some(old);
         // Two versions can replace each other if each has won by timestamp against a retry of the other.

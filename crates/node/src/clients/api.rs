@@ -172,7 +172,7 @@ impl serve::Node for ClientConnection {
     }
 
     /// Fails immediately if too many requests are queued.
-    async fn execute(&self, step: Step) -> Result<Reply, ClientError> {
+    async fn execute(&self, step: Step) -> Result<Reply, serve::Failure> {
         let request = step.request;
         let operation = Operation::of(&step.op);
         let value_bytes = match &step.op {
@@ -185,19 +185,21 @@ impl serve::Node for ClientConnection {
         let (answer, response) = oneshot::channel();
         let call = ClientCall { step, socket: self.socket.clone(), answer, received_at: running.began };
         // If the node is stopping, a timeout tells the client that a put may or may not have happened.
-        let stopping = Err(ClientError::Timeout { needed: 1, got: 0 });
+        let stopping = Err(ClientError::Timeout { needed: 1, got: 0 }.into());
         let result = match self.api.client_calls.try_send(call) {
             Ok(()) => response.await.unwrap_or(stopping),
             Err(mpsc::error::TrySendError::Closed(_)) => stopping,
             Err(mpsc::error::TrySendError::Full(_)) => {
                 let limit = u32::try_from(self.api.client_calls.max_capacity()).unwrap_or(u32::MAX);
-                Err(ClientError::Overloaded { limit })
+                Err(ClientError::Overloaded { limit }.into())
             }
         };
         let homes = result.as_ref().map_or(0, |reply| reply.homes);
-        let result = result.map(|reply| reply.answer.shown_to_client(request));
+        let is_not_applied = result.as_ref().is_err_and(|failure| failure.is_not_applied);
+        let result =
+            result.map(|reply| reply.answer.shown_to_client(request)).map_err(|failure| failure.error);
         running.finish(&result);
-        result.map(|answer| Reply { answer, homes })
+        result.map(|answer| Reply { answer, homes }).map_err(|error| serve::Failure { error, is_not_applied })
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
@@ -246,7 +248,10 @@ mod tests {
             waiting.push(request);
         }
         let refused = poll_once(get()).await;
-        assert_eq!(refused, Some(Err(ClientError::Overloaded { limit: REQUESTS_MAX })));
+        assert_eq!(
+            refused.map(|result| result.map_err(|failure| failure.error)),
+            Some(Err(ClientError::Overloaded { limit: REQUESTS_MAX }))
+        );
     }
 
     #[tokio::test]
@@ -260,7 +265,7 @@ mod tests {
         let answer =
             serve::update(&client, new_request_id(), &Key::new(b"carts", b"alice"), update, None, false)
                 .await;
-        assert_eq!(answer, Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX })));
+        assert_eq!(answer, Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }).into()));
     }
 
     #[test]

@@ -167,7 +167,7 @@ mod tests {
             timeout(Duration::from_millis(20), waiting.read_u8()).await.is_err(),
             "the connection must wait"
         );
-        call.answer.send(Err(ClientError::Timeout { needed: 2, got: 1 })).expect("the node waits");
+        call.answer.send(Err(ClientError::Timeout { needed: 2, got: 1 }.into())).expect("the node waits");
         response.clear();
         waiting.read_to_string(&mut response).await.expect("answered");
         assert!(response.starts_with("HTTP/1.1 200"), "{response}");

@@ -221,7 +221,7 @@ impl ClientConnection {
         }
         let mut answers = Vec::new();
         for (key, response) in responses {
-            let failed = |error: ClientError| AdminError::new(kind_of(&error), format!("{key}: {error}"));
+            let failed = |Failure { error, .. }| AdminError::new(kind_of(&error), format!("{key}: {error}"));
             answers.push(response.await.map_err(|_| stopping())?.map_err(failed)?.answer);
         }
         Ok(answers)

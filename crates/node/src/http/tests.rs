@@ -103,7 +103,7 @@ async fn a_client_that_reads_slowly_does_not_keep_an_evicted_connection() {
         .await
         .expect("the write succeeds");
     let call = node.client_calls.recv().await.expect("a request");
-    call.answer.send(Err(ClientError::Timeout { needed: 2, got: 1 })).expect("the node waits");
+    call.answer.send(Err(ClientError::Timeout { needed: 2, got: 1 }.into())).expect("the node waits");
     let reader = tokio::spawn(async move {
         while stream.read_u8().await.is_ok() {
             tokio::time::sleep(node.api.bodies.timeout / 2).await;

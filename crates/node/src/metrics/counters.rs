@@ -104,6 +104,7 @@ impl Counters {
             Event::MetadataChanged
             | Event::OldCopy { .. }
             | Event::OldDataKept
+            | Event::NotApplied { .. }
             | Event::SiblingsLarge { .. } => return,
         };
         *counter += 1;

@@ -68,6 +68,9 @@ pub enum Refusal {
     NeedsTooMuchMemory { limit: usize },
     #[error("{}", failed(.0))]
     Failed(#[from] ClientError),
+    /// Like `Failed`, for a request that is known to have had no effect.
+    #[error("{}", failed(.0))]
+    NotApplied(ClientError),
     #[error("{0}")]
     Stored(#[from] ContentError),
     #[error("Security is enabled, please STARTTLS first")]
@@ -98,7 +101,12 @@ impl Refusal {
     /// Returns the message for a client that has asked for error codes. `is_last` is whether the node closes
     /// the connection after it.
     pub fn message_with_code(&self, is_last: bool) -> RpbErrorResp {
-        RpbErrorResp { code: Some(self.code().name().into()), closes: Some(is_last), ..self.message() }
+        RpbErrorResp {
+            code: Some(self.code().name().into()),
+            closes: Some(is_last),
+            not_applied: matches!(self, Self::NotApplied(_)).then_some(true),
+            ..self.message()
+        }
     }
 
     pub fn code(&self) -> ErrorCode {
@@ -111,7 +119,7 @@ impl Refusal {
             Self::Overloaded { .. } | Self::TooManyPasswordChecks => ErrorCode::Overloaded,
             Self::TlsRequired | Self::Unauthenticated | Self::AuthenticationFailed => ErrorCode::Denied,
             Self::Stored(_) => ErrorCode::Undecodable,
-            Self::Failed(error) => error.into(),
+            Self::Failed(error) | Self::NotApplied(error) => error.into(),
             Self::Other(code, _) => *code,
             _ => ErrorCode::Invalid,
         }

@@ -6,7 +6,7 @@ use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientError, ClientOp};
 use http::HeaderName;
 
-use super::{Node, Reply, Step, read, read_for_delete, update};
+use super::{Failure, Node, Reply, Step, read, read_for_delete, update};
 use crate::http::{DataType, Delete, Get, Put, Refusal, Response, refused};
 use crate::props::Owner;
 
@@ -16,15 +16,38 @@ fn boxed(refusal: &Refusal) -> Box<Response> {
 
 /// Renders the result of a get, and adds the number of homes that answered.
 fn with_homes(
-    result: Result<Reply, ClientError>,
+    result: Result<Reply, Failure>,
     render: impl FnOnce(&Result<Answer, ClientError>) -> Response,
 ) -> Response {
     let homes = result.as_ref().ok().map(|reply| u16::from(reply.homes));
-    let mut response = render(&result.map(|reply| reply.answer));
+    let mut response = render(&result.map(|reply| reply.answer).map_err(|failure| failure.error));
     if let Some(homes) = homes {
         response.headers_mut().insert(const { HeaderName::from_static("x-cartwheel-homes") }, homes.into());
     }
     response
+}
+
+/// The result of one step of a write.
+struct Outcome {
+    result: Result<Answer, ClientError>,
+    needs_mark: bool,
+}
+
+impl Outcome {
+    fn of(result: Result<Answer, Failure>) -> Self {
+        Self {
+            needs_mark: result.as_ref().is_err_and(Failure::needs_mark),
+            result: result.map_err(|failure| failure.error),
+        }
+    }
+
+    /// Tells the client if its write has had no effect.
+    fn mark(&self, mut response: Response) -> Response {
+        if self.needs_mark {
+            response.headers_mut().insert("x-cartwheel-applied", http::HeaderValue::from_static("no"));
+        }
+        response
+    }
 }
 
 pub async fn get(node: &impl Node, id: RequestId, get: &Get) -> Response {
@@ -36,11 +59,11 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
     let key = put.key(id).map_err(|refusal| boxed(&refusal))?;
     let mut op = put.op(body);
     if let Some(read) = put.read_op() {
-        let found = Step::new(id, &key, read, put.timeout).unfilled().run(node).await;
-        if let Some(response) = put.check_preconditions(id, &found) {
-            return Ok(response);
+        let found = Outcome::of(Step::new(id, &key, read, put.timeout).unfilled().run(node).await);
+        if let Some(response) = put.check_preconditions(id, &found.result) {
+            return Ok(found.mark(response));
         }
-        if let (Ok(found), ClientOp::Put { context, .. }) = (&found, &mut op)
+        if let (Ok(found), ClientOp::Put { context, .. }) = (&found.result, &mut op)
             && *context == Context::default()
             && !found.siblings.is_found()
         {
@@ -49,7 +72,9 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
             *context = found.context();
         }
     }
-    Ok(put.render(&key, &Step::new(id, &key, op, put.timeout).after_attempts(put.attempt).run(node).await))
+    let written =
+        Outcome::of(Step::new(id, &key, op, put.timeout).after_attempts(put.attempt).run(node).await);
+    Ok(written.mark(put.render(&key, &written.result)))
 }
 
 pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<Response, Box<Response>> {
@@ -62,11 +87,13 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
             } else {
                 read_for_delete(node, read).await
             };
-            delete.context_from_read(id, &read)?
+            let read = Outcome::of(read);
+            delete.context_from_read(id, &read.result).map_err(|response| read.mark(*response))?
         }
     };
     let write = Step::new(id, &delete.key, delete.write_op(context), delete.timeout);
-    Ok(delete.render(&write.after_attempts(delete.attempt).run(node).await))
+    let written = Outcome::of(write.after_attempts(delete.attempt).run(node).await);
+    Ok(written.mark(delete.render(&written.result)))
 }
 
 /// Reads the bucket's properties first, because they determine the data type. Awaits `body` only for an
@@ -89,13 +116,13 @@ pub async fn data_type<B: AsRef<Bytes>>(
         let result = read(node, Step::new(id, &key, op, call.timeout), call.fill).await;
         return Ok(with_homes(result, |result| call.render(&admitted, &key, result)));
     }
-    if let Some(read) = call.read_op()
-        && let Some(response) =
-            call.check_preconditions(id, &Step::new(id, &key, read, call.timeout).unfilled().run(node).await)
-    {
-        return Ok(response);
+    if let Some(read) = call.read_op() {
+        let found = Outcome::of(Step::new(id, &key, read, call.timeout).unfilled().run(node).await);
+        if let Some(response) = call.check_preconditions(id, &found.result) {
+            return Ok(found.mark(response));
+        }
     }
     let op = super::after_attempts(op, id, call.attempt);
-    let result = update(node, id, &key, op, call.timeout, call.shows_value()).await;
-    Ok(call.render(&admitted, &key, &result))
+    let written = Outcome::of(update(node, id, &key, op, call.timeout, call.shows_value()).await);
+    Ok(written.mark(call.render(&admitted, &key, &written.result)))
 }

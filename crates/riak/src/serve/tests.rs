@@ -39,7 +39,7 @@ impl Node for FixedNode {
         ID
     }
 
-    async fn execute(&self, step: Step) -> Result<Reply, ClientError> {
+    async fn execute(&self, step: Step) -> Result<Reply, super::Failure> {
         self.steps.borrow_mut().push(step);
         Ok(Reply { answer: Answer::new(&self.held, Policy::KeepSiblings, None, vec![NodeId(1)]), homes: 1 })
     }

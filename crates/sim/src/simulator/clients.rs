@@ -62,6 +62,7 @@ impl Simulator<'_> {
                 sent_ns: self.agenda.now(),
                 concurrent: self.calls.count(),
                 has_reached_node: false,
+                is_not_applied: false,
                 expires_ns,
                 seed,
             },
@@ -150,6 +151,9 @@ impl Simulator<'_> {
         }
         if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
             self.meter.timeline.record_request(self.agenda.now(), self.agenda.now() - began);
+        }
+        if call.is_not_applied && result.is_some() {
+            self.clients.note_not_applied(client);
         }
         let next = self.clients.on_response(client, self.agenda.now(), result, has_reached_node);
         self.schedule_client(client, next);

@@ -95,6 +95,12 @@ impl From<&LeaseMessage> for proto::Lease {
         match *message {
             LeaseMessage::Ask { op } => Self { op: op.0, body: Some(proto::lease::Body::Ask(())) },
             LeaseMessage::Grant { op } => Self { op: op.0, body: Some(proto::lease::Body::Grant(())) },
+            LeaseMessage::Report { op, grants_lease, ref lags } => {
+                let nodes = lags.keys().map(|node| node.0).collect();
+                let lags_ns = lags.values().copied().map(to_nanos).collect();
+                let report = proto::LagReport { grants_lease, nodes, lags_ns };
+                Self { op: op.0, body: Some(proto::lease::Body::Report(report)) }
+            }
         }
     }
 }
@@ -105,6 +111,11 @@ impl TryFrom<proto::Lease> for LeaseMessage {
         Ok(match choice("lease.body", body)? {
             proto::lease::Body::Ask(()) => Self::Ask { op: OpId(op) },
             proto::lease::Body::Grant(()) => Self::Grant { op: OpId(op) },
+            proto::lease::Body::Report(proto::LagReport { grants_lease, nodes, lags_ns }) => {
+                check_limit("nodes that lag", nodes.len(), crate::limits::NODES_MAX)?;
+                let lags = nodes.into_iter().map(NodeId).zip(lags_ns.into_iter().map(Duration::from_nanos));
+                Self::Report { op: OpId(op), grants_lease, lags: lags.collect() }
+            }
         })
     }
 }

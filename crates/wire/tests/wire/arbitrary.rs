@@ -460,6 +460,11 @@ fn message(g: &mut Gen) -> Message {
         13 if any(g) => Message::Link(LinkMessage::InTransit { ops: vec![OpId(any(g)), OpId(any(g))] }),
         13 if any(g) => Message::Link(LinkMessage::Connected(any(g))),
         13 if any(g) => Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(any(g)))),
+        13 if any(g) => Message::Lease(LeaseMessage::Report {
+            op: OpId(any(g)),
+            grants_lease: any(g),
+            lags: [(NodeId(any(g)), Duration::from_nanos(any(g)))].into(),
+        }),
         13 => Message::Lease(LeaseMessage::Grant { op: OpId(any(g)) }),
         12 => Message::Coverage(listing(g)),
         11 => Message::Swim(Bytes::from(any::<Vec<u8>>(g))),

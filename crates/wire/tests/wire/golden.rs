@@ -507,6 +507,11 @@ fn leases() {
     let op = OpId(5);
     assert_message(Message::Lease(LeaseMessage::Ask { op }), "4a0b0905000000000000001200");
     assert_message(Message::Lease(LeaseMessage::Grant { op }), "4a0b0905000000000000001a00");
+    let lags = [(NodeId(2), Duration::from_nanos(3))].into();
+    assert_message(
+        Message::Lease(LeaseMessage::Report { op, grants_lease: true, lags }),
+        "4a1a090500000000000000220f0801120802000000000000001a0103",
+    );
     assert_message(Message::Link(LinkMessage::InTransit { ops: vec![op] }), "520c0a0a0a080500000000000000");
     assert_message(Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(7))), "52021007");
     assert_message(Message::Link(LinkMessage::Connected(false)), "52021800");

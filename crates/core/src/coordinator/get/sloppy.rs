@@ -36,6 +36,7 @@ impl ReplicaRead {
     fn is_unreachable(&self, cx: &Cx) -> bool {
         let age = cx.time().since(self.sent_at);
         self.node != cx.me()
+            && !cx.is_rejoining()
             && ((age >= 2 * cx.env.config.replica_timeout && cx.silence_of(self.node) >= age)
                 || cx.env.liveness.ignores_pings(self.node)
                 || cx.env.cluster.is_gone(self.node))
@@ -141,7 +142,12 @@ impl Get {
         if !self.not_found.notfound_ok && !has_key && self.homes_without_key() >= homes_needed {
             return Some(Ok(self.response()));
         }
-        if self.reads.iter().any(|read| read.may_reply_late(cx)) {
+        // An update can do without its read, so it does not wait for nodes that ignore pings.
+        let is_awaited = |read: &ReplicaRead| {
+            read.may_reply_late(cx)
+                && !(self.is_read_before_update() && cx.env.liveness.ignores_pings(read.node))
+        };
+        if self.reads.iter().any(is_awaited) {
             return None;
         }
         Some(Err(self.unmet_quorum()))

@@ -1,26 +1,46 @@
-//! Gets that need more than R replies, because those R may all have missed a delete.
+//! Gets that need more than R replies, because those R may all have missed a write.
 
+use super::replica_read::ReplicaRead;
 use super::{Get, GetCaller};
-use crate::coordinator::conditional::ReadPurpose;
+use crate::coordinator::quorum::Role;
+use crate::coordinator::{Leases, ReadPurpose};
 use crate::cx::Cx;
 use crate::id::OpId;
 
 impl Get {
-    /// Returns whether this is the read before an update of a data type, which must see every acknowledged
-    /// delete. Under a sloppy quorum any R homes may have missed one, so it reads from all homes and the
-    /// first fallback.
+    /// Returns whether this is the read before an update of a data type.
     pub(super) fn is_read_before_update(&self) -> bool {
         matches!(&self.caller, Some(GetCaller::Put(put)) if matches!(put.purpose, ReadPurpose::CatchUp))
     }
 
-    /// Asks all homes if only recovering members have returned the value, because those may have forgotten
-    /// its delete when they lost their disks. Returns `true` if the other replies are needed.
-    pub(super) fn double_check_stale_homes(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        let is_doubtful =
-            self.tally.by().iter().all(|node| cx.env.cluster.is_lost(*node)) && self.merged.is_found();
-        if is_doubtful {
-            self.send_all_delayed_reads(cx, op);
+    /// Returns whether the read before an update may have missed an acknowledged delete. Without leases, any
+    /// homes can have missed one under a sloppy quorum, so it needs all of them and the first fallback.
+    pub(super) fn may_miss_delete(&self, cx: &Cx) -> bool {
+        self.is_read_before_update()
+            && !(self.has_leases(cx)
+                && self.reads.iter().any(|read| read.node == cx.me() && read.state().is_some())
+                && 2 * self.intact_homes(cx) >= usize::from(cx.props_of_get(&self.key).n))
+    }
+
+    pub(super) fn has_leases(&self, cx: &Cx) -> bool {
+        self.has_asked_as_home(cx.me()) && cx.env.cluster.ring.phase().is_none() && Leases::are_held(cx)
+    }
+
+    /// Asks all homes if the quorum depends on a fallback, or on a home that has lost its disk. Their copies
+    /// can be arbitrarily old. Returns `true` if a better reply can be expected.
+    pub(super) fn awaits_intact_home(&mut self, cx: &mut Cx, op: OpId) -> bool {
+        if self.intact_homes(cx) >= usize::from(self.tally.needs().total) || !self.tally.is_met() {
+            return false;
         }
-        is_doubtful
+        self.send_all_delayed_reads(cx, op);
+        self.reads.iter().any(|read| read.role == Role::Home && read.may_reply(cx))
+    }
+
+    /// Returns the number of homes that have replied, and have not lost their disks.
+    fn intact_homes(&self, cx: &Cx) -> usize {
+        let is_intact = |read: &&ReplicaRead| {
+            read.role == Role::Home && read.state().is_some() && !cx.env.cluster.is_lost(read.node)
+        };
+        self.reads.iter().filter(is_intact).count()
     }
 }

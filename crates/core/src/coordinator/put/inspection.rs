@@ -3,14 +3,16 @@
 use super::retries::CALLERS_MAX;
 use super::running::Put;
 use super::{PutRequest, Puts};
+use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
-use crate::id::OpId;
+use crate::id::{NodeId, OpId};
 use crate::invariants::{Inspection, ends};
 use crate::key::Key;
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::ring::RingVersion;
+use crate::time::Instant;
 
 impl Puts {
     pub fn running(&self) -> usize {
@@ -23,6 +25,17 @@ impl Puts {
 
     pub fn unanswered(&self) -> impl Iterator<Item = &PutRequest> {
         self.running.values().filter(|put| !put.callers.is_empty()).map(|put| &put.request)
+    }
+
+    /// Returns the homes that should have stored a running put by now, each with the start of that put.
+    pub fn overdue_homes(&self, cx: &Cx) -> impl Iterator<Item = (NodeId, Instant)> {
+        let overdue = self
+            .running
+            .values()
+            .take_while(|put| cx.time().since(put.started_at) >= cx.env.config.replica_timeout);
+        overdue
+            .filter(|put| put.is_met())
+            .flat_map(|put| put.slots.homes_without_copy().map(|home| (home, put.started_at)))
     }
 
     pub fn has_responded_puts(&self) -> bool {

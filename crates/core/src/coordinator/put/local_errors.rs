@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::running::{NewState, Put};
 use super::{PutRequest, Puts, answer_caller};
-use crate::boundary::{ClientError, QuorumKind};
+use crate::boundary::ClientError;
 use crate::coordinator::Caller;
 use crate::cx::Cx;
 use crate::datatype::Refusal;
@@ -28,15 +28,16 @@ impl Puts {
             self.advance(cx, op);
             return Vec::new();
         }
-        // A retry stays with the node that knows its dot, unless that node's disk hangs.
-        if put.earlier_dot.is_some() && !put.local_write.is_stalled {
-            self.refuse(cx, op, ClientError::StorageFailed);
+        // A retry without a number stays with the node that knows its dot, unless that node's disk hangs.
+        if put.earlier_dot.is_some() && !put.local_write.is_stalled && put.request.write.attempt() == 0 {
+            self.refuse(cx, op, &ClientError::StorageFailed);
             return Vec::new();
         }
-        put.request.may_be_applied = put.is_in_doubt();
         let returned = put.take_callers(|caller| matches!(caller, Caller::Client(_)));
         // A peer that forwarded the put tries the next node itself.
-        put.fail(cx, &ClientError::StorageFailed);
+        for waiting in put.callers.drain(..) {
+            answer_caller(cx, waiting.caller, Err(ClientError::StorageFailed));
+        }
         self.finish(cx, op);
         returned
     }
@@ -50,11 +51,8 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
         let is_final =
             put.request.has_read || matches!(refusal, Refusal::TooDeep { .. } | Refusal::TooLarge { .. });
-        if is_final || !put.slots.is_home(cx.me()) {
-            // A fallback cannot know which elements the homes have.
-            let is_guess = !is_final && matches!(refusal, Refusal::NoElement(_) | Refusal::NoField(_));
-            let unread = ClientError::QuorumUnmet { quorum: QuorumKind::Pr, needed: 1, got: 0 };
-            self.refuse(cx, op, if is_guess { unread } else { ClientError::Refused(refusal) });
+        if is_final {
+            self.refuse(cx, op, &ClientError::Refused(refusal));
             return Vec::new();
         }
         put.request.has_read = true;
@@ -78,13 +76,14 @@ impl Puts {
         }
         cx.event(Event::SiblingRefused { key: key.clone(), bytes });
         let limit = cx.env.config.siblings_bytes_max.unwrap_or(u64::MAX);
-        self.refuse(cx, op, ClientError::SiblingsTooLarge { key, bytes, limit });
+        self.refuse(cx, op, &ClientError::SiblingsTooLarge { key, bytes, limit });
     }
 
-    fn refuse(&mut self, cx: &mut Cx, op: OpId, error: ClientError) {
+    fn refuse(&mut self, cx: &mut Cx, op: OpId, error: &ClientError) {
         if let Some(put) = self.running.get_mut(&op) {
-            let error = if put.is_in_doubt() { put.timeout() } else { error };
-            put.fail(cx, &error);
+            for waiting in put.callers.drain(..) {
+                put.request.refuse(cx, waiting.caller, error.clone());
+            }
             self.finish(cx, op);
         }
     }
@@ -96,17 +95,6 @@ impl Put {
         let taken = self.callers.extract_if(.., |waiting| is_selected(waiting.caller));
         let request = |expires_at, needs| PutRequest { needs, expires_at, ..self.request.clone() };
         taken.map(|waiting| (waiting.caller, request(waiting.expires_at, waiting.needs))).collect()
-    }
-
-    fn fail(&mut self, cx: &mut Cx, error: &ClientError) {
-        for waiting in self.callers.drain(..) {
-            answer_caller(cx, waiting.caller, Err(error.clone()));
-        }
-    }
-
-    fn timeout(&self) -> ClientError {
-        let (_, needed, got) = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
-        ClientError::Timeout { needed, got }
     }
 
     pub fn report_large_siblings(&self, cx: &mut Cx) {

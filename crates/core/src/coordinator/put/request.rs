@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 use crate::boundary::{Answer, ClientError, QuorumKind, WriteOptions};
 use crate::compat::context_time::ExpiryCutoff;
 use crate::coordinator::quorum::Needs;
+use crate::coordinator::{Caller, answer_caller};
 use crate::cx::Cx;
 use crate::flaw::Flaw;
 use crate::id::NodeId;
@@ -24,8 +25,8 @@ pub(crate) struct PutRequest {
     /// `None` except on the node that received the client's request.
     pub quorum_source: Option<QuorumSource>,
     pub expires_at: Instant,
-    /// Whether another node may have applied the put, such as one on an earlier release that did not answer
-    /// an offer (a request to coordinate it).
+    /// Whether the put may have been applied: by an earlier attempt, by its coordinator, or by a node on an
+    /// earlier release that did not answer an offer (a request to coordinate it).
     pub may_be_applied: bool,
     /// Whether this node has read the key from the other homes for this data type operation, or has started
     /// to.
@@ -91,10 +92,20 @@ impl PutRequest {
         Ok(answer)
     }
 
-    /// Returns `error`, or a timeout if `error` would wrongly tell the client that the write was not applied.
-    pub fn unless_in_doubt(&self, error: ClientError) -> ClientError {
-        let is_open = matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
-        if self.may_be_applied && !is_open { self.timeout() } else { error }
+    /// Fails a put that this node has not applied. `error` is the reason.
+    pub fn refuse(&self, cx: &mut Cx, caller: Caller, error: ClientError) {
+        let leaves_outcome_open =
+            matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
+        let error = match (caller, self.may_be_applied, leaves_outcome_open) {
+            (_, true, true) | (_, false, false) => error,
+            (_, true, false) => {
+                ClientError::QuorumUnmet { quorum: QuorumKind::W, needed: self.needs.total, got: 0 }
+            }
+            (Caller::Client(call), false, true) => return cx.refuse(call, error),
+            // This tells a forwarder of any release that it may try another node, which may have a quorum.
+            (Caller::Peer { .. }, false, true) => ClientError::NotAMember,
+        };
+        answer_caller(cx, caller, Err(error));
     }
 
     /// Returns the error for a put that needs more nodes, or more homes, than this node [can

@@ -45,9 +45,19 @@ impl Puts {
         if matches!(status, RequestStatus::Running(_) | RequestStatus::Done { .. }) {
             cx.event(Event::RequestRepeated { request: request.write.request });
         }
+        // Only the store can supersede the attempts that went to other nodes in between.
+        let attempt = request.write.attempt();
         match status {
+            RequestStatus::Running(op)
+                if let Some(put) = self.running.get(&op)
+                    && put.request.write.attempt() + 1 < attempt =>
+            {
+                return put.dot().map_or(Retry::No, Retry::Of);
+            }
             RequestStatus::Running(op) => self.join(cx, op, waiting),
-            RequestStatus::Done { answer: Some(answer), .. } if answer.1.implies(request.needs) => {
+            RequestStatus::Done { answer: Some(answer), .. }
+                if attempt < 2 && answer.1.implies(request.needs) =>
+            {
                 answer_caller(cx, waiting.caller, Ok(answer.0));
             }
             RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot) => return Retry::Of(dot),
@@ -110,11 +120,6 @@ impl Put {
     /// Returns the dot of the write. If this attempt has none, because the disk failed, an earlier one may.
     pub fn dot(&self) -> Option<Dot> {
         self.new_state.as_ref().and_then(|state| state.dot).or(self.earlier_dot)
-    }
-
-    /// Returns whether an earlier attempt or another coordinator may have applied the write.
-    pub fn is_in_doubt(&self) -> bool {
-        self.earlier_dot.is_some() || self.request.may_be_applied
     }
 
     /// Returns the quorum with which the put must restart, if its callers need a different one than it is

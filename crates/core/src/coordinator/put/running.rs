@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::deletes::Delete;
+use super::overlap::Delete;
 use super::slots::Slots;
 use super::timeouts::{Backoff, LocalWrite};
 use super::{PutRequest, answer_caller};
@@ -42,6 +42,8 @@ pub(super) struct Put {
     /// Whether the put was restarted in order to assign a fallback to a different home.
     pub has_moved_fallback: bool,
     pub started_at: Instant,
+    /// When fallbacks completed W, if they did.
+    pub met_sloppily_at: Option<Instant>,
     /// When the state was last sent to other nodes.
     pub sent_at: Instant,
     pub resend: Backoff,
@@ -116,6 +118,7 @@ impl Put {
             has_moved_fallback: !silent_nodes.is_empty(),
             new_state: None,
             started_at: now,
+            met_sloppily_at: None,
             sent_at: now,
             resend: Backoff::due_at(now),
             timer_at: now,

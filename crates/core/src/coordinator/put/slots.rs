@@ -115,6 +115,11 @@ impl Slots {
         Some((slot.node != slot.home && !slot.omits_hint).then_some(slot.home))
     }
 
+    /// Lets the reply of `home` count, although a fallback has stood in for it from the start.
+    pub fn ask_home(&mut self, home: NodeId) {
+        self.nodes_asked.push((home, home));
+    }
+
     pub fn was_asked(&self, node: NodeId) -> bool {
         self.nodes_asked.iter().any(|(asked, _)| *asked == node)
     }

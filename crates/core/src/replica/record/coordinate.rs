@@ -102,7 +102,7 @@ impl Record {
 
         // The causal history omits the client's context, which may cover versions that have not arrived here
         // yet.
-        let attempt = u32::try_from(write.context.0.attempt_of(write.request)).unwrap_or(u32::MAX);
+        let attempt = u32::try_from(write.attempt()).unwrap_or(u32::MAX);
         let Context(past) = Context(held.past()).with_attempt(write.request, attempt);
         let past = past.with_newest_attempt(write.request, &self.siblings);
         let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
@@ -112,7 +112,13 @@ impl Record {
         let attempts: VersionVector = attempts.copied().collect();
         let retries = attempts.attempts();
         let edit = Edit { mutation, dot, request: write.request, retries, limits: settings.limits };
-        let value = Value::DataType(Arc::new(held.updated(edit).map_err(UpdateError::Mutation)?));
+        let is_applied = self.siblings.versions().iter().any(|version| write.has_created(version));
+        let value = if is_applied {
+            held.unchanged(edit)
+        } else {
+            held.updated(edit).map_err(UpdateError::Mutation)?
+        };
+        let value = Value::DataType(Arc::new(value));
         Ok(Version {
             dot,
             past,

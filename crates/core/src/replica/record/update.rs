@@ -218,7 +218,9 @@ impl Update {
                 };
                 let write =
                     &*record.apply_planted_bugs(write, *mint, settings.past_entries_max, *policy, *flaw);
-                let known = write.dot_in(&record.siblings, *made);
+                let known = write
+                    .dot_in(&record.siblings, *made)
+                    .filter(|_| !write.has_unknown_attempts(&record.siblings, *policy));
                 dot = Some(known.map_or_else(|| record.coordinate(write, settings), Ok)?);
                 homes_added = record.add_hints(*hint_home);
             }

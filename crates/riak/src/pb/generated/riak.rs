@@ -8,13 +8,16 @@ pub struct RpbErrorResp {
     /// Always 0.
     #[prost(uint32, required, tag = "2")]
     pub errcode: u32,
-    /// The name of the error code. This field and the next are only sent to clients that ask
+    /// The name of the error code. This field and the next two are only sent to clients that ask
     /// (`RpbRequestOptions`).
     #[prost(bytes = "bytes", optional, tag = "1000")]
     pub code: ::core::option::Option<::prost::bytes::Bytes>,
     /// Whether the node closes the connection after this message.
     #[prost(bool, optional, tag = "1001")]
     pub closes: ::core::option::Option<bool>,
+    /// True if the request has had no effect, although its code leaves that open.
+    #[prost(bool, optional, tag = "1002")]
+    pub not_applied: ::core::option::Option<bool>,
 }
 /// An extra field that any request with a body can carry. Riak ignores it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -314,7 +314,11 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
         Message::Reap(message) => (MessagePurpose::Reap, reap(message)),
         Message::Link(_) => membership(MessageKind::LinkReport, "I am slow, not dead".into()),
         Message::Lease(LeaseMessage::Ask { .. }) => {
-            membership(MessageKind::LeaseAsk, "have I missed a write?".into())
+            membership(MessageKind::LeaseAsk, "who has missed a write?".into())
+        }
+        Message::Lease(LeaseMessage::Report { lags, .. }) => {
+            let nodes = Vec::from_iter(lags.keys().map(ToString::to_string));
+            membership(MessageKind::LeaseGrant, format!("behind: [{}]", nodes.join(", ")))
         }
         Message::Lease(LeaseMessage::Grant { .. }) => {
             membership(MessageKind::LeaseGrant, "you have missed none".into())

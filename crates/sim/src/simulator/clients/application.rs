@@ -95,6 +95,7 @@ pub fn run<'a>(
         attempts: BTreeMap::new(),
         gets_for_write: BTreeSet::new(),
         calls: BTreeMap::new(),
+        not_applied: BTreeSet::new(),
         entries: BTreeMap::new(),
         last_input_ns: 0,
         has_converged: false,
@@ -122,6 +123,7 @@ pub(crate) struct Host<'a> {
     attempts: BTreeMap<CallId, (Ticket, AppAttempt)>,
     /// The in-flight calls that their node receives as `Input::GetForWrite`.
     pub gets_for_write: BTreeSet<CallId>,
+    not_applied: BTreeSet<Ticket>,
     /// The listings and property changes in progress, each with its node and that node's start count.
     calls: BTreeMap<CallId, (Ticket, NodeIndex, u32)>,
     entries: BTreeMap<CallId, Vec<Entry>>,
@@ -238,6 +240,12 @@ impl Cluster<'_, '_> {
         call
     }
 
+    /// Returns, once, whether the node has said that the failed attempt with this ticket has had no effect.
+    #[doc(hidden)]
+    pub fn take_not_applied(&mut self, ticket: Ticket) -> bool {
+        self.0.host().not_applied.remove(&ticket)
+    }
+
     /// Stops waiting for the response to `call`. The node may still execute the request.
     pub fn abandon(&mut self, call: CallId) {
         self.0.expire_call(call);
@@ -346,7 +354,11 @@ impl<'a> Simulator<'a> {
         result: Result<Answer, AttemptFailure>,
         is_abandoned: bool,
     ) {
-        let Some((ticket, attempt)) = self.host().attempts.remove(&id) else { return };
+        let Some((ticket, mut attempt)) = self.host().attempts.remove(&id) else { return };
+        if call.is_not_applied && !is_abandoned && matches!(result, Err(AttemptFailure::Error(_))) {
+            attempt.is_not_applied = true;
+            self.host().not_applied.insert(ticket);
+        }
         let failure = match &result {
             _ if call.is_get || !is_unconditional(&attempt.request.op) => None,
             Err(AttemptFailure::Error(

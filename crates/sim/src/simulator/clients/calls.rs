@@ -33,6 +33,8 @@ pub(crate) struct Call {
     /// The number of other calls in flight when this one was sent.
     pub concurrent: usize,
     pub has_reached_node: bool,
+    /// Whether the response says that the request has had no effect.
+    pub is_not_applied: bool,
     /// When the client times out if the node is paused.
     pub expires_ns: u64,
     /// The request's seed, from which the response's random numbers are derived.

@@ -22,7 +22,7 @@ impl Simulator<'_> {
         let ring = &status.cluster().ring;
         let accesses: &[Access] = match request.op {
             ClientOp::Get(_) => &[Access::Read],
-            // A home without a lease reads the key from all homes before it changes a data type.
+            // A coordinator reads the key from all homes before it changes a data type.
             ClientOp::Update { .. } => &[Access::Read, Access::Update],
             ClientOp::Put { .. } | ClientOp::Merge { .. } => &[Access::Update],
         };

@@ -42,7 +42,7 @@ pub fn classify(message: &Message) -> (u8, Role) {
         Message::Coverage(ListingMessage::Ask { op, .. }) => (80, Role::Request(*op, Subject::NONE)),
         Message::Coverage(ListingMessage::Answer { op, .. }) => (81, Role::FinalReply(*op)),
         Message::Lease(LeaseMessage::Ask { .. }) => (90, Role::OneWay),
-        Message::Lease(LeaseMessage::Grant { .. }) => (91, Role::OneWay),
+        Message::Lease(LeaseMessage::Grant { .. } | LeaseMessage::Report { .. }) => (91, Role::OneWay),
         Message::Link(_) => (100, Role::OneWay),
     }
 }

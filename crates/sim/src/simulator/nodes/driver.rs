@@ -186,6 +186,11 @@ impl Simulator<'_> {
                     self.agenda
                         .schedule(0, Event::CancelUpdate { node, start: self.nodes[node].starts, ticket });
                 }
+                Output::Event(CoreEvent::NotApplied { call }) => {
+                    if let Some(call) = self.calls.get_mut(*call) {
+                        call.is_not_applied = true;
+                    }
+                }
                 Output::Event(event) => {
                     self.observe_membership(node, event);
                     if let CoreEvent::Reaped { key } = event {

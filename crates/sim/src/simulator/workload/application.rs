@@ -65,6 +65,8 @@ pub(crate) struct AppAttempt {
     /// The request, whose ID can differ from the one that the application sent.
     pub request: OutgoingRequest,
     pub began_ns: u64,
+    /// Whether the node has said that the attempt has had no effect.
+    pub is_not_applied: bool,
     client: usize,
     key: usize,
     /// The index of the write, and of this attempt within it.
@@ -153,7 +155,7 @@ impl Clients {
         let key = self.index_of(&request.key);
         if let ClientOp::Get(_) = request.op {
             request.request = self.unused_id(client);
-            return AppAttempt { request, began_ns: now_ns, client, key, write: None };
+            return AppAttempt { request, began_ns: now_ns, client, key, is_not_applied: false, write: None };
         }
         // The attempts of one write differ in their attempt numbers.
         let numbered = request.op.clone();
@@ -186,7 +188,14 @@ impl Clients {
         }
         write.attempts += 1;
         write.running += 1;
-        AppAttempt { request, began_ns: now_ns, client, key, write: Some((index, write.attempts - 1)) }
+        AppAttempt {
+            request,
+            began_ns: now_ns,
+            client,
+            key,
+            is_not_applied: false,
+            write: Some((index, write.attempts - 1)),
+        }
     }
 
     fn index_of(&mut self, key: &Key) -> usize {
@@ -312,7 +321,7 @@ impl Clients {
     /// Ends an attempt. `failure` describes what a failed write would have needed.
     pub(crate) fn end_application_attempt(
         &mut self,
-        AppAttempt { request, began_ns: start_ns, client, key, write }: AppAttempt,
+        AppAttempt { request, began_ns: start_ns, client, key, write, is_not_applied }: AppAttempt,
         now_ns: u64,
         result: Result<&Answer, &AttemptFailure>,
         failure: Option<Failure>,
@@ -326,7 +335,12 @@ impl Clients {
             }
             self.log.add_read(&self.truth, key, request.node, now_ns, &answer.siblings);
         }
-        let id = write.and_then(|write| self.end_write_attempt(write, now_ns, result, failure));
+        let outcome = match result {
+            Ok(_) => Outcome::Acked,
+            Err(failure) if failure.is_maybe_done() && !is_not_applied => Outcome::Unknown,
+            Err(_) => Outcome::Refused,
+        };
+        let id = write.and_then(|write| self.end_write_attempt(write, now_ns, outcome, result.ok(), failure));
         let (tally, kind) = match &request.op {
             ClientOp::Get(_) => (&mut self.gets, "get"),
             ClientOp::Put { value: Value::Tombstone, .. } => (&mut self.puts, "delete"),
@@ -357,15 +371,11 @@ impl Clients {
         &mut self,
         (index, attempt): (usize, usize),
         now_ns: u64,
-        result: Result<&Answer, &AttemptFailure>,
+        outcome: Outcome,
+        answer: Option<&Answer>,
         mut failure: Option<Failure>,
     ) -> Option<WriteId> {
         let write = &mut self.app.writes[index];
-        let outcome = match result {
-            Ok(_) => Outcome::Acked,
-            Err(failure) if failure.is_maybe_done() => Outcome::Unknown,
-            Err(_) => Outcome::Refused,
-        };
         write.running -= 1;
         write.may_be_done |= outcome != Outcome::Refused;
         for entry in write.entries(&mut self.app.keys[write.key], &mut self.log.histories[write.key]) {
@@ -374,7 +384,7 @@ impl Clients {
             attempt.outcome = outcome;
             attempt.failure = failure.take().map(Box::new);
         }
-        let Some(answer) = result.ok().filter(|_| !std::mem::replace(&mut write.is_acked, true)) else {
+        let Some(answer) = answer.filter(|_| !std::mem::replace(&mut write.is_acked, true)) else {
             return write.operation.as_ref().map(|operation| operation.id);
         };
         if let ClientOp::Update { op, context, .. } = write.op.clone() {

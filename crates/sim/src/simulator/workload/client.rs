@@ -147,6 +147,8 @@ pub struct PendingRequest {
     pub route: (usize, usize),
     /// Whether a failed attempt may have been applied.
     pub maybe_done: bool,
+    /// Whether the node has said that the current attempt has had no effect.
+    pub is_not_applied: bool,
     /// The number of such attempts, which the client sends along as the client libraries do. `None` if it
     /// does not number them, because it has crashed or its ID is not unique.
     pub attempt_number: Option<u32>,

@@ -427,6 +427,7 @@ impl Clients {
             node: NodeIndex::from_number(node).position(),
             route: (NodeIndex::from_number(node).position(), 0),
             maybe_done: false,
+            is_not_applied: false,
             attempt_number: (sent_id == request).then_some(0),
             action,
             sloppy: !strict,
@@ -655,6 +656,13 @@ impl Clients {
         NextStep::Ask(self.start_request(client, key, now_ns, now_ns, action, request))
     }
 
+    /// Records that the response which `client` is about to get rules out any effect of its attempt.
+    pub(crate) fn note_not_applied(&mut self, client: usize) {
+        if let Some(pending) = &mut self.clients[client].pending {
+            pending.is_not_applied = true;
+        }
+    }
+
     /// Retries the request at the next node, or gives up.
     fn on_failure(&mut self, client: usize, now_ns: u64, failure: &AttemptFailure) -> NextStep {
         let may_be_lenient = self.is_blind_delete(client)
@@ -667,17 +675,14 @@ impl Clients {
         let next_node = self.node_of_retry(client, key, first, retries + 1);
         let backoff_ns = self.draw_backoff_ns(client, attempts);
         let Some(pending) = &mut self.clients[client].pending else { return NextStep::Rest };
+        let is_maybe_done = !std::mem::take(&mut pending.is_not_applied) && failure.is_maybe_done();
         if may_be_lenient && !pending.is_lenient && matches!(pending.action, Action::Reading { .. }) {
             pending.is_lenient = true;
             pending.repetitions += 1;
             return NextStep::Ask(self.ask(client));
         }
-        pending.maybe_done |= failure.is_maybe_done();
-        self.log.end_attempt(
-            client,
-            now_ns,
-            if failure.is_maybe_done() { Outcome::Unknown } else { Outcome::Refused },
-        );
+        pending.maybe_done |= is_maybe_done;
+        self.log.end_attempt(client, now_ns, if is_maybe_done { Outcome::Unknown } else { Outcome::Refused });
         // The run does not wait for a client that backs off far beyond `duration`.
         let is_too_late = backoff_ns > 0
             && now_ns.saturating_add(backoff_ns) > self.end_ns.saturating_add(self.late_ns_max);
@@ -690,7 +695,7 @@ impl Clients {
         if pending.maybe_done {
             self.truth.mark_repeated(pending.request);
         }
-        if let Some(number) = pending.attempt_number.as_mut().filter(|_| failure.is_maybe_done()) {
+        if let Some(number) = pending.attempt_number.as_mut().filter(|_| is_maybe_done) {
             *number += 1;
             self.last_write_id.take_if(|id| *id == pending.sent_id);
         }

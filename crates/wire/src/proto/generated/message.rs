@@ -59,22 +59,35 @@ pub struct InTransit {
 }
 /// A node's request for confirmation that it has not missed a write, or the grant, which has the request's
 /// `op`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Lease {
     #[prost(fixed64, tag = "1")]
     pub op: u64,
-    #[prost(oneof = "lease::Body", tags = "2, 3")]
+    #[prost(oneof = "lease::Body", tags = "2, 3, 4")]
     pub body: ::core::option::Option<lease::Body>,
 }
 /// Nested message and enum types in `Lease`.
 pub mod lease {
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Body {
         #[prost(message, tag = "2")]
         Ask(()),
         #[prost(message, tag = "3")]
         Grant(()),
+        #[prost(message, tag = "4")]
+        Report(super::LagReport),
     }
+}
+/// The nodes that lack writes of the sender.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LagReport {
+    #[prost(bool, tag = "1")]
+    pub grants_lease: bool,
+    #[prost(fixed64, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
+    /// For how long, one entry for each of `nodes`.
+    #[prost(uint64, repeated, tag = "3")]
+    pub lags_ns: ::prost::alloc::vec::Vec<u64>,
 }
 /// A coordinator's read from or write to a replica, or the reply, which has the request's `op`.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -1,0 +1,143 @@
+//! Drills: the shipped settings and client, steady traffic, and one ordinary event (`docs/design/drills.md`).
+
+mod plan;
+mod traffic;
+
+use std::cell::{Cell, RefCell};
+use std::io::Write;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use cartwheel_allocator as _;
+use cartwheel_app::App;
+use cartwheel_app::internal::run_once;
+use cartwheel_client::Props;
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::trace::{Format, Recording, TraceWriter};
+use tokio::time::Instant;
+
+use self::plan::{EVENTS, LAYOUTS, Layout};
+use self::traffic::{DATA_TYPES, Worker};
+
+#[derive(Default)]
+struct Workers {
+    idle: RefCell<Vec<Worker>>,
+    count: Cell<u32>,
+}
+
+fn application(is_verified: Arc<AtomicBool>) -> App<Workers> {
+    let mut app = App::new(Workers::default)
+        .visit("step", async |v, workers| {
+            let idle = workers.idle.borrow_mut().pop();
+            let mut worker = idle.unwrap_or_else(|| {
+                let number = workers.count.replace(workers.count.get() + 1);
+                Worker::new(format!("b{number}"), v.random(u64::MAX), Instant::now() - v.now())
+            });
+            for _ in 0..=v.random(3) {
+                worker.step(v.client()).await.unwrap_or_else(|problem| panic!("{problem}"));
+            }
+            workers.idle.borrow_mut().insert(0, worker);
+            Ok(())
+        })
+        .finally(async move |v, workers| {
+            let mut workers = workers.idle.take();
+            let checks = workers.iter_mut().map(|worker| worker.verify(v.client()));
+            futures_util::future::try_join_all(checks).await.unwrap_or_else(|problem| panic!("{problem}"));
+            is_verified.store(!workers.is_empty(), Ordering::Relaxed);
+            Ok(())
+        });
+    for name in DATA_TYPES {
+        let hll_precision = (name == "hll").then_some(10);
+        app =
+            app.bucket_type(name, &Props { datatype: Some(name.into()), hll_precision, ..Props::default() });
+    }
+    app
+}
+
+struct Drill {
+    name: String,
+    scenario: String,
+    counter: &'static str,
+    seed: u64,
+    /// Mixed with the name, or all drills of one seed would have the same node, moment and traffic.
+    own_seed: u64,
+}
+
+impl Drill {
+    fn new(layout: &Layout, (event, counter, fault): (&str, &'static str, &str), seed: u64) -> Self {
+        let name = format!("{}/{event}", layout.name);
+        let own_seed = name.bytes().fold(seed, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+        Self { scenario: plan::scenario(layout, event, fault, own_seed), name, counter, seed, own_seed }
+    }
+
+    fn run(&self) -> Result<(), String> {
+        let scenario = Scenario::parse_for_application(&self.name, &self.scenario).unwrap();
+        let is_verified = Arc::default();
+        let mut trace = std::env::var_os("CARTWHEEL_TRACE").map(|path| {
+            let mut file = std::io::BufWriter::new(std::fs::File::create(path).unwrap());
+            let mut writer = TraceWriter::new(Format::JsonLines);
+            move |part: Recording| writer.write(&part, &mut file).unwrap()
+        });
+        let on_recording = trace.as_mut().map(|trace| trace as _);
+        let report =
+            run_once(&application(Arc::clone(&is_verified)), &scenario, self.own_seed, on_recording)?;
+        let json = serde_json::to_value(&report).unwrap();
+        if ["counters", "further_counters"].iter().all(|group| json[group][self.counter].as_u64() < Some(1)) {
+            return Err("the event did not happen".into());
+        }
+        if !is_verified.load(Ordering::Relaxed) {
+            return Err("the keys were not read in the end".into());
+        }
+        // This one is about single attempts: nothing can save one whose coordinator stops. Its call has succeeded.
+        let mut exemptions = report.judgement.exemptions.keys().map(|exemption| exemption.name());
+        match exemptions.find(|name| *name != "coordinator_failed") {
+            Some(name) => Err(format!("the run needs the exemption {name}")),
+            None => Ok(()),
+        }
+    }
+}
+
+fn run_all(drills: Vec<Drill>) {
+    let count = drills.len();
+    assert!(count > 0, "no drill has such a name");
+    let queue = Mutex::new(drills.into_iter().zip(1..));
+    let failed = Mutex::new(0);
+    // The test harness would hold back the output of `eprintln!` until the end.
+    let print = |line: String| writeln!(std::io::stderr(), "{line}").unwrap();
+    let work = || {
+        for (drill, number) in std::iter::from_fn(|| queue.lock().unwrap().next()) {
+            if let Err(problem) = drill.run() {
+                let Drill { name, scenario, seed, .. } = drill;
+                let fault = scenario.lines().last().unwrap();
+                print(format!("FAILED just drills {seed}..{} {name}\n{fault}\n{problem}\n", seed + 1));
+                *failed.lock().unwrap() += 1;
+            }
+            if number % 100 == 0 {
+                print(format!("{number} of {count} drills"));
+            }
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(work);
+        }
+    });
+    let failed = failed.into_inner().unwrap();
+    assert!(failed == 0, "{failed} of {count} drills failed");
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn one_ordinary_event_gives_no_wrong_answer() {
+    let seeds = std::env::var("CARTWHEEL_DRILL_SEEDS").unwrap_or_else(|_| "0..1".into());
+    let (first, end) = seeds.split_once("..").expect("the seeds are a range, such as 0..20");
+    let filter = std::env::var("CARTWHEEL_DRILLS").unwrap_or_default();
+    let mut drills = Vec::new();
+    for seed in first.parse().unwrap()..end.parse().unwrap() {
+        for layout in &LAYOUTS {
+            drills.extend(EVENTS.map(|event| Drill::new(layout, event, seed)));
+        }
+    }
+    drills.retain(|drill| drill.name.contains(&filter));
+    run_all(drills);
+}
