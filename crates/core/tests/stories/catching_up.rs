@@ -167,3 +167,23 @@ fn a_retry_without_a_number_counts_once_if_its_coordinator_restarts_during_the_p
         cluster.advance(LONG);
     });
 }
+
+/// All members grant leases to the fallback n4, although it never gets the increment that the homes have.
+#[test]
+fn a_retry_without_a_number_counts_once_after_many_increments_at_a_fallback() {
+    const AMOUNT: i64 = 1 << 32;
+    let mut cluster = settled_cluster(5);
+    increment(&mut cluster, 1, AMOUNT);
+    cluster.is_delayed =
+        |_, to, message| to <= 3 && matches!(message, Message::Forward(_) | Message::Replica(_));
+    let amounts = || [AMOUNT].into_iter().chain(1..=REQUESTS_MAX as i64 + 1);
+    for amount in amounts() {
+        increment_with(&mut cluster, 4, amount as u128, amount, Quorum::One);
+        cluster.advance(SHORT);
+    }
+    cluster.advance(LONG);
+    cluster.delayed.clear();
+    cluster.end_delays();
+    cluster.advance(LONG);
+    assert_eq!(sum(&mut cluster), amounts().sum::<i64>().into());
+}

@@ -12,6 +12,7 @@ use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::internal::Update;
 use crate::key::Key;
+use crate::membership::Feature;
 use crate::replica::{Write, WriteContent};
 use crate::time::Instant;
 use crate::version::{Dot, Policy};
@@ -171,7 +172,10 @@ impl PutRequest {
         };
         let is_change = matches!(self.write.value, WriteContent::Changed(_));
         // A member that does not answer may have counted the same requests, so counters must keep their IDs.
-        if is_change && cx.env.leases.is_out_of_touch() {
+        // So may the homes of a fallback: they store no hints for it, so their leases prove nothing. Members
+        // that predate leases cannot read that many IDs.
+        let is_fallback = hint_home.is_some() && cx.env.cluster.has_feature(Feature::Leases);
+        if is_change && (is_fallback || cx.env.leases.is_out_of_touch()) {
             Update::KeepingNames(Box::new(limited))
         } else {
             limited
