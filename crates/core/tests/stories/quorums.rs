@@ -16,6 +16,20 @@ fn a_put_with_pw_needs_homes_and_reports_how_many_answered() {
 }
 
 #[test]
+fn a_put_asks_suspected_homes_immediately_if_pw_needs_them() {
+    let mut cluster = TestCluster::new(5);
+    cluster.cut.extend([2, 3]);
+    for _ in 0..3 {
+        cluster.put(1, "eggs", Context::EMPTY);
+    }
+    cluster.advance(SHORT);
+    cluster.cut.clear();
+    let put =
+        cluster.put_with(1, "milk", WriteOptions { pw: Some(Quorum::Majority), ..WriteOptions::default() });
+    assert!(cluster.reply(put).is_some_and(Result::is_ok), "{:?}", cluster.reply(put));
+}
+
+#[test]
 fn a_get_with_pr_needs_homes() {
     let mut cluster = TestCluster::new(5);
     cluster.broken.extend([2, 3]);

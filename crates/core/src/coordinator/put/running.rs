@@ -13,7 +13,7 @@ use crate::coordinator::quorum::{HomeSet, Needs, Role, Tally};
 use crate::cx::Cx;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId, RequestId};
-use crate::ring::RingVersion;
+use crate::ring::{Placement, RingVersion};
 use crate::time::Instant;
 use crate::version::{Dot, Policy, Siblings};
 
@@ -97,8 +97,9 @@ impl Put {
             placement.joint = Some(placement.list.with_homes(needs.n));
             n_of_sets = [cx.n(), needs.n];
         }
+        let needed = suspects_needed_for_pw(cx, &placement, needs);
         let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
-            cx.env.is_unavailable(node) || silent_nodes.contains(&node)
+            (cx.env.is_unavailable(node) && !needed.contains(&node)) || silent_nodes.contains(&node)
         });
         let policy = cx.policy(&request.key);
         let put = Self {
@@ -198,4 +199,17 @@ impl Put {
             answer_caller(cx, waiting.caller, Err(ClientError::QuorumUnmet { quorum, needed, got }));
         }
     }
+}
+
+/// Returns the suspected homes of each set that cannot meet PW without them. Fallbacks do not count towards
+/// PW, so the put can only succeed if a suspicion is wrong.
+fn suspects_needed_for_pw(cx: &Cx, placement: &Placement, needs: Needs) -> Vec<NodeId> {
+    let mut needed = Vec::new();
+    for list in [&placement.list].into_iter().chain(&placement.joint) {
+        let suspects = list.homes().iter().filter(|home| cx.env.is_unavailable(**home));
+        if list.homes().len() - suspects.clone().count() < usize::from(needs.homes) {
+            needed.extend(suspects);
+        }
+    }
+    needed
 }
