@@ -152,7 +152,9 @@ fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Pat
     let engine = &opened.engine;
     let path = opened.engine.path().to_owned();
     (0..40).for_each(|n| commit(engine, &key(n), Some(&record(n))));
+    commit(engine, &key(40), Some(&hint_or_tombstone(40)));
     engine.db.flush();
+    commit(engine, &key(40), Some(&hint_or_tombstone(42)));
     (0..10).for_each(|n| commit(engine, &key(n), None));
     (5..10).for_each(|n| commit(engine, &key(2 * n), Some(&hint_or_tombstone(2 * n))));
     engine.names(&[key(0)]).expect("the node agrees to reap");
@@ -171,6 +173,7 @@ fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Pat
         Vec::from_iter((0..40).filter(is_found)),
         Vec::from_iter([11, 13, 15, 17].into_iter().chain(19..40))
     );
+    assert_eq!(opened.engine.read(&key(40)), Ok(None), "a later tombstone had replaced this one");
 
     // The sequence numbers of lost batches are reused, so the old removals must not apply to these writes.
     commit(&opened.engine, &key(9), Some(&record(9)));

@@ -2,6 +2,7 @@
 //! marker is written last, so if a crash or a damaged block interrupts the build, the next start tries again.
 
 use cartwheel_core::internal::Record;
+use cartwheel_core::version::Siblings;
 
 use super::{Engine, RecordChange, decode_stored};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Slice};
@@ -9,12 +10,18 @@ use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Slice};
 /// The name of the `meta` entry that marks the index as complete.
 pub const INDEXED: &str = "tombstones_indexed";
 
+/// Updates the index. An entry is written again when its tombstones change, so that the removal log also
+/// covers the tombstones that they replace.
 pub fn index_tombstone(batch: &mut Batch, disk_key: &[u8], RecordChange { before, now, .. }: &RecordChange) {
-    match (before.as_ref().is_some_and(Record::is_reapable), now.as_ref().is_some_and(Record::is_reapable)) {
-        (false, true) => batch.insert(Keyspace::Tombstones, disk_key, []),
-        (true, false) => batch.remove(Keyspace::Tombstones, disk_key),
+    match (reapable_state(before.as_ref()), reapable_state(now.as_ref())) {
+        (before, Some(now)) if before != Some(now) => batch.insert(Keyspace::Tombstones, disk_key, []),
+        (Some(_), None) => batch.remove(Keyspace::Tombstones, disk_key),
         _ => {}
     }
+}
+
+fn reapable_state(record: Option<&Record>) -> Option<&Siblings> {
+    record.filter(|record| record.is_reapable()).map(|record| &record.siblings)
 }
 
 /// Adds a tombstone to the index. This also rewrites the record, because an entry in this index marks all

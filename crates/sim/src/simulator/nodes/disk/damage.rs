@@ -42,7 +42,9 @@ impl Gaps {
 }
 
 pub fn is_removal(before: Option<&Record>, after: Option<&Record>) -> bool {
-    after.map_or(before.is_some(), |after| after.is_reapable() && !before.is_some_and(Record::is_reapable))
+    let Some(after) = after else { return before.is_some() };
+    after.is_reapable()
+        && !before.is_some_and(|before| before.is_reapable() && before.siblings == after.siblings)
 }
 
 impl Disk {
