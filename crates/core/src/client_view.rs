@@ -16,6 +16,7 @@ impl Answer {
     /// of a data type. Drivers call this before responding to `request`.
     #[must_use]
     pub fn shown_to_client(self, request: RequestId) -> Self {
-        without_expired_siblings(with_merged_data_types(without_copies(self), request))
+        // Duplicates go last: they can differ in expiry and causal history, on which the other steps depend.
+        without_copies(without_expired_siblings(with_merged_data_types(self, request)))
     }
 }

@@ -66,6 +66,16 @@ mod tests {
     }
 
     #[test]
+    fn the_remainder_of_an_earlier_attempt_does_not_hide_a_retried_delete() {
+        let delete = |node| Version { value: Value::Tombstone, ..version(node, 7, "") };
+        let earlier = Version { expiry: Expiry(WallTime(1)), ..delete(1) };
+        let versions = vec![earlier, delete(2), version(3, 8, "milk")];
+        let siblings = Siblings::from_versions(versions.clone());
+        let answer = Answer::new(&siblings, Policy::KeepSiblings, None, Vec::new());
+        assert_eq!(answer.shown_to_client(RequestId(0)).siblings.versions(), &versions[1..]);
+    }
+
+    #[test]
     fn equal_values_of_different_writes_remain_siblings() {
         assert_eq!(shown(vec![version(1, 7, "milk"), version(2, 8, "milk")]), [1, 2]);
         assert_eq!(shown(vec![version(1, 7, "milk"), version(2, 7, "eggs")]), [1, 2]);
