@@ -47,20 +47,14 @@ impl Machines {
         }
     }
 
-    /// Serves the queued requests if this node now can, and times out those that have expired.
+    /// Times out the queued requests that have expired, and treats the others like new ones.
     pub(super) fn serve_waiting_clients(&mut self, cx: &mut Cx) {
         let now = cx.time();
         for client in self.waiting_clients.extract_if(.., |client| client.expires_at <= now) {
             cx.refuse(client.request.call, ClientError::Timeout { needed: 1, got: 0 });
         }
-        if !self.waiting_clients.is_empty() && self.gossip.serves(cx.env, cx.startup) {
-            for client in core::mem::take(&mut self.waiting_clients) {
-                if self.wait_for_clocks(cx, &client.request, client.expires_at) {
-                    self.waiting_clients.push(client);
-                } else {
-                    self.serve(cx, client);
-                }
-            }
+        for client in core::mem::take(&mut self.waiting_clients) {
+            self.serve_or_queue(cx, client);
         }
     }
 

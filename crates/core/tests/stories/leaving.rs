@@ -31,3 +31,19 @@ fn a_member_leaves_while_clients_keep_sending_requests() {
         assert!(cluster.reply(*call).is_some(), "request {number} has no response");
     }
 }
+
+#[test]
+fn a_starting_node_rejects_its_queued_requests_when_it_learns_that_it_has_left() {
+    let mut cluster = TestCluster::new(5);
+    cluster.administer(1, AdminOp::Stage { node: NodeId(5), change: Change::Leave });
+    cluster.administer(1, AdminOp::Commit { shown: None });
+    while cluster.status(1).cluster().status(NodeId(5)) != Some(MemberStatus::Left) {
+        cluster.advance(Duration::from_millis(100));
+    }
+    cluster.is_delayed = |_, to, _| to == 5;
+    cluster.lose_disk(5);
+    let read = cluster.get(5, Quorum::Default);
+    assert_eq!(cluster.reply(read), None);
+    cluster.end_delays();
+    assert_eq!(cluster.reply(read), Some(&Err(ClientError::NotAMember)));
+}
