@@ -104,11 +104,34 @@ impl Evidence<'_> {
 
     fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
         let mut verdict = self.oracle.check_history(history, copies);
-        let replacement = |lost| self.oracle.version_drops.replacement(lost);
-        let one_value_since =
-            |key: &Key| self.oracle.findings.one_value.period(key).map(|period| *period.start());
-        self.clients.remove_overwritten(&mut verdict.lost, replacement, one_value_since);
+        if !verdict.lost.is_empty() {
+            self.remove_overwritten(&mut verdict.lost, copies);
+        }
         verdict
+    }
+
+    /// Removes from `lost` the writes that a single-value bucket has dropped, and that later puts have
+    /// overwritten.
+    fn remove_overwritten(&self, lost: &mut Vec<LostWrite>, copies: &Copies) {
+        let truth = self.clients.truth();
+        let keys = self.clients.keys();
+        let until_ns = self.clients.overwritten_until_ns(|key| {
+            let copies = copies.get(&keys[key].to_string()).into_iter().flatten();
+            let mut survivors = truth.known_to(copies.flat_map(|copy| &copy.versions).copied());
+            // A delete survives the reaping of its tombstone.
+            survivors.join(&self.oracle.reaped_tombstones().shown_by(
+                truth,
+                &keys[key],
+                &Siblings::default(),
+            ));
+            survivors
+        });
+        lost.retain(|LostWrite { write, .. }| {
+            let Some((_, dropped_ns)) = self.oracle.version_drops.replacement(write.id) else { return true };
+            let Some(key) = truth.key_of(write.id) else { return true };
+            let Some(period) = self.oracle.findings.one_value.period(&keys[key]) else { return true };
+            dropped_ns < *period.start() || until_ns.get(&key).is_none_or(|ns| *ns < write.ended_ns)
+        });
     }
 
     /// Two homes also count as diverged if they hold different versions of the same write.

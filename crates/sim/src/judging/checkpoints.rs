@@ -96,11 +96,6 @@ impl Checkpoint {
                 truth.first_disputed(&held).into_iter().for_each(|write| checkpoint.keep(truth, write));
             }
         }
-        for (key, write) in run.clients.not_yet_overwritten() {
-            if run.oracle.findings.one_value.period(key).is_some() {
-                checkpoint.keep(truth, write);
-            }
-        }
         // The last write to a reaped key may have lost on timestamp to an earlier delete that is no longer on
         // any disk.
         checkpoint.floors.retain(|key, _| {
@@ -143,7 +138,32 @@ impl Checkpoint {
                 }
             }
         }
+        self.keep_not_yet_overwritten(run);
         true
+    }
+
+    /// Keeps the writes of single-value buckets whose fate depends on puts without a read. Any version on a
+    /// disk may be the one that survives, so this assumes that the oldest does.
+    fn keep_not_yet_overwritten(&mut self, run: &Evidence<'_>) {
+        let one_value = &run.oracle.findings.one_value;
+        if one_value.is_empty() {
+            return;
+        }
+        let truth = run.clients.truth();
+        let keys = run.clients.keys();
+        let until_ns = run.clients.overwritten_until_ns(|key| {
+            let disks = run.nodes.iter().flat_map(|process| process.disks());
+            let oldest = disks.flat_map(|disk| truth.of_siblings(disk.read(&keys[key]))).min();
+            truth.known_to(oldest.into_iter())
+        });
+        for write in run.clients.history().acked() {
+            if let Some(key) = truth.key_of(write.id)
+                && until_ns.get(&key).is_some_and(|ns| *ns < write.ended_ns)
+                && one_value.period(&keys[key]).is_some()
+            {
+                self.keep(truth, write.id);
+            }
+        }
     }
 
     fn keep(&mut self, truth: &Truth, write: WriteId) {

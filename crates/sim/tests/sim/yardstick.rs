@@ -23,6 +23,44 @@ fn a_write_that_a_later_put_overwrites_is_not_lost() {
 }
 
 #[test]
+fn a_put_that_loses_to_a_later_write_has_still_overwritten_earlier_ones() {
+    let report = run(
+        "3s",
+        "cluster = { nodes = 3, r = 1, w = 1, last_write_wins = true }
+        workload.cart = { clients = 2, carts = 1, rate = 1 }
+        fault = [{ partition = { at = '100ms', lasts = '2s', side = [1] } }]
+        visit = [
+            { at = '200ms', client = 1, cart = 0, does = 'add_blindly', write.node = 2 },
+            { at = '300ms', client = 1, cart = 0, does = 'add_blindly', write.node = 2 },
+            { at = '900ms', client = 2, cart = 0, does = 'add', read.node = 1, write.node = 1 },
+        ]",
+    );
+    assert_eq!((report.acked_writes, report.lost_writes), (3, 1), "{report}");
+}
+
+#[test]
+fn a_put_that_is_lost_overwrites_nothing() {
+    let clock_ahead = "{ clock_jump = { at = '0s', node = 2, by_ms = 60000 } }";
+    let lost_disk = "{ partition = { at = '500ms', lasts = '12s', side = [1] } },
+        { wipe_disk = { at = '11s', lasts = '100ms', node = 1 } }";
+    let put = |(at_ms, node)| {
+        format!("{{ at = '{at_ms}ms', client = 1, cart = 0, does = 'add_blindly', write.node = {node} }}")
+    };
+    let visits = [(200, 2), (300, 2), (600, 1), (700, 1), (800, 1)].map(put).join(", ");
+    for faults in [clock_ahead, lost_disk] {
+        for judge_every in ["0s", "1s"] {
+            let text = format!(
+                "judge_every = '{judge_every}'\nfault = [{faults}]\nvisit = [{visits}]
+                cluster = {{ nodes = 3, w = 1, last_write_wins = true }}
+                workload.registers = {{ clients = 1, keys = 1, rate = 1 }}"
+            );
+            let report = run("12s", &text);
+            assert_eq!((report.acked_writes, report.lost_writes), (5, 3), "{report}");
+        }
+    }
+}
+
+#[test]
 fn no_put_succeeds_while_all_syncs_fail() {
     let faults = [1, 2, 3]
         .map(|node| format!("{{ sync_errors = {{ at = '0s', lasts = '2s', node = {node} }} }}"))

@@ -398,7 +398,6 @@ impl Clients {
         self.truth.set_times(operation.id, began_ns, Some(now_ns));
         let id = operation.id;
         self.truth.mark_acknowledged(id);
-        self.acknowledge_overwrite(id);
         Some(id)
     }
 

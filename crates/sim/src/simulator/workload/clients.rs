@@ -70,8 +70,6 @@ pub struct Clients {
     pub(super) truth: Truth,
     /// The puts made without reading the key in the same visit, each with its start time.
     pub(super) overwrites: BTreeMap<WriteId, u64>,
-    /// For each key, the latest start time of such a put that was acknowledged.
-    pub(super) last_overwrite_ns: BTreeMap<usize, u64>,
     pub(super) history: History,
     pub(super) removals: Removals,
     pub(crate) finished: Option<FinishedRequest>,
@@ -184,7 +182,6 @@ impl Clients {
             gaps: Gaps::default(),
             truth: Truth::default(),
             overwrites: BTreeMap::new(),
-            last_overwrite_ns: BTreeMap::new(),
             history: History::default(),
             last_write_id: None,
             app: AppWrites::default(),
@@ -552,7 +549,6 @@ impl Clients {
                 let mut acked_by = Vec::new();
                 if let Ok(answer) = result {
                     self.truth.mark_acknowledged(write.id);
-                    self.acknowledge_overwrite(write.id);
                     self.removals.on_acknowledged(write.id);
                     self.count_removals();
                     acked_by.extend(answer.by.iter().map(ToString::to_string));

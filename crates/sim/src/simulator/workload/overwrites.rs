@@ -3,48 +3,36 @@
 //!
 //! The checker reports a missing write as lost unless a later client had seen it. In these buckets that is
 //! too strict: a write acknowledged before such a put started is overwritten, as both clients expect, even if
-//! the nodes had already dropped it in favour of a concurrent write.
+//! the nodes had already dropped it in favour of a concurrent write. But that put, or a write that started
+//! after it, must survive: a put that has lost to an earlier write, or was destroyed, overwrites nothing.
 //!
 //! A client that reads before it writes replaces only what it has read.
 
-use cartwheel_check::{LostWrite, WriteId};
-use cartwheel_core::Key;
+use std::collections::BTreeMap;
 
-use super::Clients;
+use cartwheel_check::WriteId;
+
+use super::{Clients, WriteSet};
 
 impl Clients {
-    /// Removes from `lost` the writes that later puts have overwritten. `replacement` returns the write in
-    /// favour of which the nodes dropped a lost one, and `one_value_since` the time since which a key has
-    /// kept a single value.
-    pub(crate) fn remove_overwritten(
-        &self,
-        lost: &mut Vec<LostWrite>,
-        replacement: impl Fn(WriteId) -> Option<(WriteId, u64)>,
-        one_value_since: impl Fn(&Key) -> Option<u64>,
-    ) {
-        lost.retain(|LostWrite { write, .. }| {
-            let Some((by, dropped_ns)) = replacement(write.id) else { return true };
-            let Some(key) = self.truth.key_of(write.id) else { return true };
-            // An unacknowledged put has also taken effect if it replaced the write.
-            let began_ns = self.overwrites.get(&by).max(self.last_overwrite_ns.get(&key));
-            let is_overwritten = began_ns.is_some_and(|began_ns| *began_ns >= write.ended_ns);
-            !(is_overwritten && one_value_since(&self.keys()[key]).is_some_and(|ns| ns <= dropped_ns))
-        });
-    }
-
-    pub(super) fn acknowledge_overwrite(&mut self, write: WriteId) {
-        if let Some((key, began_ns)) = self.truth.key_of(write).zip(self.overwrites.get(&write)) {
-            let last_ns = self.last_overwrite_ns.entry(key).or_default();
-            *last_ns = (*began_ns).max(*last_ns);
+    /// Returns, for each key that receives puts without a read, the time up to which its acknowledged writes
+    /// are overwritten, or 0 if none are. `survivors` returns the writes of a key that are not lost.
+    pub(crate) fn overwritten_until_ns(&self, survivors: impl Fn(usize) -> WriteSet) -> BTreeMap<usize, u64> {
+        let mut puts: BTreeMap<usize, Vec<WriteId>> = BTreeMap::new();
+        for &put in self.overwrites.keys() {
+            if let Some(key) = self.truth.key_of(put) {
+                puts.entry(key).or_default().push(put);
+            }
         }
+        puts.into_iter().map(|(key, puts)| (key, self.last_overwrite_ns(&puts, &survivors(key)))).collect()
     }
 
-    /// Returns the writes that the next put without a read will overwrite, on keys that receive such puts.
-    /// Their fate is still undecided.
-    pub(crate) fn not_yet_overwritten(&self) -> impl Iterator<Item = (&Key, WriteId)> {
-        self.history.acked().filter_map(|write| {
-            let key = self.truth.key_of(write.id)?;
-            (*self.last_overwrite_ns.get(&key)? < write.ended_ns).then(|| (&self.keys()[key], write.id))
-        })
+    fn last_overwrite_ns(&self, puts: &[WriteId], survivors: &WriteSet) -> u64 {
+        let newest = survivors.without(&WriteSet::default()).max();
+        let has_overwritten = |put: WriteId| {
+            self.truth.is_among(put, survivors)
+                || (self.truth.acknowledged_ns(put).is_some() && self.truth.place(put) < newest)
+        };
+        puts.iter().rfind(|put| has_overwritten(**put)).map_or(0, |put| self.overwrites[put])
     }
 }
