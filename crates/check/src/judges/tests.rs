@@ -127,6 +127,20 @@ fn a_bucket_with_one_value_drops_writes_only_in_its_period_and_by_its_clocks() {
 }
 
 #[test]
+fn a_delete_that_has_lost_to_an_earlier_value_overwrites_nothing() {
+    for outcome in [Acked, Unknown] {
+        let writes = [put(1, &[]), put(2, &[]), write(3, Change::Delete, &[], &[outcome])];
+        let judge = |shown: &[u64], has_exact_clocks| {
+            let observations = run(KeyKind::OneValue(0..=u64::MAX), &writes, versions(shown));
+            result(&Observations { has_exact_clocks, ..observations })
+        };
+        assert_eq!(judge(&[], true), (vec![], vec![]));
+        assert_eq!(judge(&[1], true), (vec![Kept], vec![]));
+        assert_eq!(judge(&[1], false), (vec![], vec![Exemption::OneValueBucket]));
+    }
+}
+
+#[test]
 fn an_assignment_never_loses_to_one_that_its_client_had_read() {
     assert_eq!(broken(KeyKind::Register, &[put(1, &[]), put(2, &[])], versions(&[1])), []);
     assert_eq!(broken(KeyKind::Register, &[put(1, &[]), put(2, &[1])], versions(&[1])), [StaysDeleted]);

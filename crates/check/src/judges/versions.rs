@@ -44,6 +44,17 @@ fn versions(read: &Read) -> &[(WriteId, u64)] {
     if let Reading::Versions(versions) = &read.value { versions } else { &[] }
 }
 
+/// Returns whether `write` leaves a tombstone, because it is a delete or has expired.
+fn deletes(checker: &Checker<'_>, write: &Write) -> bool {
+    write.change == Change::Delete || checker.observations.expired.contains(&write.id)
+}
+
+/// Returns the latest time at which `write` may have been applied. A write without a response, or an earlier
+/// attempt of a retried one, may be applied at any later time.
+fn applied_by_ns(write: &Write) -> u64 {
+    if write.outcome() == Outcome::Acked && !write.is_repeated() { write.ended_ns() } else { u64::MAX }
+}
+
 fn index_of(key: &KeyHistory, id: WriteId) -> Option<usize> {
     key.writes.binary_search_by_key(&id, |write| write.id).ok()
 }
@@ -223,8 +234,7 @@ impl<'a> Lineage<'a> {
                 Outcome::Acked | Outcome::Unknown => !has_seen_shown,
                 Outcome::Refused => false,
             };
-            let deletes = write.change == Change::Delete || checker.observations.expired.contains(&write.id);
-            survives[index] |= deletes && is_applied;
+            survives[index] |= deletes(checker, write) && is_applied;
         }
         let successors = self.successors(|index| survives[index]);
         survives
@@ -261,18 +271,28 @@ impl<'a> Lineage<'a> {
         }
     }
 
+    /// Returns the surviving writes that may have displaced others in a single-value bucket. A delete that
+    /// started after a returned value had been applied has lost to that value, and so displaces nothing.
+    fn possible_winners(&self, checker: &Checker<'_>, read: &Read, survives: &[bool]) -> Vec<&'a Write> {
+        let writes = &self.key.writes;
+        let has_one_value = matches!(&self.key.kind, KeyKind::OneValue(period) if *period.end() == u64::MAX);
+        let shown =
+            self.shown(read).into_iter().filter(|index| self.excuse_return(checker, *index).is_none());
+        let values = shown.map(|index| &writes[index]).filter(|write| !deletes(checker, write));
+        let shown_ns = values.map(applied_by_ns).max().filter(|_| has_one_value);
+        let has_lost =
+            |write: &Write| deletes(checker, write) && shown_ns.is_some_and(|ns| ns < write.began_ns());
+        let survivors = writes.iter().zip(survives).filter(|(_, survives)| **survives);
+        survivors.map(|(write, _)| write).filter(|write| !has_lost(write)).collect()
+    }
+
     fn check_kept(&self, checker: &mut Checker<'_>, read: &Read) {
         let writes = &self.key.writes;
         let survives = self.survivors(checker, read);
         let is_concurrent = self.concurrent();
-        let survivors =
-            || writes.iter().zip(&survives).filter(|(_, survives)| **survives).map(|(write, _)| write);
-        let last_begin_ns = survivors().map(Write::began_ns).max();
-        // A write without a response, or an earlier attempt of a retried one, may be applied at any later
-        // time.
-        let is_over = |write: &Write| write.outcome() == Outcome::Acked && !write.is_repeated();
-        let last_effect_ns =
-            survivors().map(|write| if is_over(write) { write.ended_ns() } else { u64::MAX }).max();
+        let winners = self.possible_winners(checker, read, &survives);
+        let last_begin_ns = winners.iter().copied().map(Write::began_ns).max();
+        let last_effect_ns = winners.iter().copied().map(applied_by_ns).max();
         let has_true_order = checker.observations.has_exact_clocks && self.key.kind != KeyKind::Register;
         for (index, write) in writes.iter().enumerate() {
             if write.outcome() != Outcome::Acked || write.change == Change::Delete {
