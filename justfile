@@ -160,7 +160,7 @@ mutants *options:
 real *options='whole':
     ci/real-cluster.sh {{options}}
 
-# Give five real nodes 30 single faults under the load of both clients. `just one-fault OLD_BINARY` begins with a rolling upgrade.
+# Give five real nodes 30 single faults, and check every answer to both clients. `just one-fault OLD_BINARY` begins with a rolling upgrade.
 one-fault *old_binary:
     ci/one-fault.sh {{old_binary}}
 

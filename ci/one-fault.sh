@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Injects 30 faults (pause, kill -9, clock skew) into five real nodes, one at a time, while the Rust and
-# Python clients put and delete. Fails if an acknowledged key is lost or a deleted one reappears. Needs
-# libfaketime.
+# Injects 30 faults (pause, kill -9, clean restart, restore from a backup, wrong clock) into five real nodes,
+# one at a time, while the Rust and Python clients send the traffic of the drills. Every call must succeed,
+# every key must behave as in a dictionary, and a query must reflect all writes older than 5 s. Prints a
+# timeline of faults and problems, and keeps the nodes' directories if there is a problem. Needs libfaketime.
 #
 #   ci/one-fault.sh [OLD_BINARY]      starts the nodes on OLD_BINARY, and first does a rolling upgrade under load
 #

@@ -38,7 +38,7 @@ pub fn assert_private(path: &Path) {
     }
 }
 
-fn restore(cluster: &Cluster, node: usize, name: &str) -> std::process::Output {
+pub fn restore(cluster: &Cluster, node: usize, name: &str) -> std::process::Output {
     let node = &cluster.nodes[node];
     let mut restore = cartwheel();
     restore.arg("restore").arg(node.backup(name)).arg("--config").arg(node.config());

@@ -20,24 +20,26 @@ fn cluster() -> Cluster {
 /// The name of each bucket type is the plural of its data type.
 pub fn create_types(cluster: &Cluster, datatypes: &[&str]) {
     for datatype in datatypes {
-        let name = format!("{datatype}s");
-        let create = format!("{{\"name\":\"{name}\",\"props\":{{\"datatype\":\"{datatype}\"}}}}");
-        let activate = format!("{{\"name\":\"{name}\"}}");
-        for (what, body) in [("create", create), ("activate", activate)] {
-            let path = format!("/cartwheel/types/{what}");
-            // A type can be activated only when all nodes know it.
-            wait_until_ok("the bucket type is there", || {
-                let response =
-                    send(cluster.http(0), "POST", &path, &[JSON], &body).map_err(|e| e.to_string())?;
-                if response.status < 300 { Ok(()) } else { Err(format!("{response:?}")) }
-            });
-        }
-        for node in 0..3 {
-            wait_until_ok("every node knows the type", || {
-                let response = get(cluster.http(node), &format!("/types/{name}/props")).expect("answered");
-                if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
-            });
-        }
+        create_type(cluster, &format!("{datatype}s"), datatype);
+    }
+}
+
+pub fn create_type(cluster: &Cluster, name: &str, datatype: &str) {
+    let create = format!("{{\"name\":\"{name}\",\"props\":{{\"datatype\":\"{datatype}\"}}}}");
+    let activate = format!("{{\"name\":\"{name}\"}}");
+    for (what, body) in [("create", create), ("activate", activate)] {
+        let path = format!("/cartwheel/types/{what}");
+        // A type can be activated only when all nodes know it.
+        wait_until_ok("the bucket type is there", || {
+            let response = send(cluster.http(0), "POST", &path, &[JSON], &body).map_err(|e| e.to_string())?;
+            if response.status < 300 { Ok(()) } else { Err(format!("{response:?}")) }
+        });
+    }
+    for node in 0..cluster.nodes.len() {
+        wait_until_ok("every node knows the type", || {
+            let response = get(cluster.http(node), &format!("/types/{name}/props")).expect("answered");
+            if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
+        });
     }
 }
 

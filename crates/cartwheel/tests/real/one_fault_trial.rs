@@ -1,24 +1,58 @@
-//! Injects one fault at a time into five nodes, while the Rust and Python clients put and delete keys. Nodes
-//! and clients use their default settings. Run by `ci/one-fault.sh`.
+//! Injects one fault at a time into five nodes, while the Rust and Python clients send the traffic of the
+//! drills. Nodes and clients use their default settings. Run by `ci/one-fault.sh`.
 
 mod load;
+#[path = "../../../app/tests/drills/traffic.rs"]
+mod traffic;
 
 use std::ffi::OsString;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use std::{env, fs};
 
-use cartwheel_client::{Client, Quorum};
+use cartwheel_client::Client;
 use rustix::process::Signal;
 
-use self::load::{Fate, Load};
-use crate::cluster::{Cluster, Node, cartwheel, command, free_address};
+use self::load::Load;
+use crate::backup::restore;
+use crate::cluster::{Cluster, Node, cartwheel, command, free_address, wait_until, wait_until_ok};
+use crate::data_types::create_type;
 use crate::fake_clock::{set_clock, start};
 
 const NODES: usize = 5;
 /// Longer than the clients' attempt timeout of 10 s.
 const PAUSE: Duration = Duration::from_secs(12);
-const FAULT_TIME: Duration = Duration::from_secs(4);
+/// The span of writes that a restarted or restored node lacks. Longer than queries may lag.
+const MISSED_TIME: Duration = Duration::from_secs(10);
+const KILLED_TIME: Duration = Duration::from_secs(1);
+const WRONG_CLOCK_TIME: Duration = Duration::from_secs(4);
+const CALM_TIME: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug)]
+enum Event {
+    Upgrade,
+    Pause,
+    Kill,
+    Restart,
+    Restore,
+    WrongClock(&'static str),
+}
+
+/// Their number is coprime to [`NODES`], so 30 faults in turn give each node each of them.
+const FAULTS: [Event; 6] = [
+    Event::Pause,
+    Event::Kill,
+    Event::Restart,
+    Event::Restore,
+    Event::WrongClock("+1d"),
+    Event::WrongClock("-1d"),
+];
+
+/// Prints a line of the trial's timeline.
+#[expect(clippy::print_stdout, reason = "the trial reports its faults and findings as they happen")]
+fn report(began: Instant, text: &str) {
+    println!("{:8.3}s {text}", began.elapsed().as_secs_f64());
+}
 
 fn start_cluster(pb: &[String], old_binary: Option<&OsString>) -> Cluster {
     let dir = tempfile::tempdir().expect("a directory");
@@ -36,79 +70,91 @@ fn start_cluster(pb: &[String], old_binary: Option<&OsString>) -> Cluster {
     Cluster { nodes, dir }
 }
 
-/// Injects fault `number`. Any 30 consecutive numbers give each node each kind of fault.
-fn inject(cluster: &mut Cluster, number: usize) {
-    let node = &mut cluster.nodes[number % NODES];
-    match number % 6 {
-        0 | 3 => {
+fn inject(cluster: &mut Cluster, index: usize, event: Event, load: &mut Load) {
+    let node = &mut cluster.nodes[index];
+    let backup = "trial";
+    if matches!(event, Event::Restore) {
+        node.cluster_command_output(&["backup", backup]);
+        report(load.began, &format!("{}: backed up", node.name));
+        load.hurry();
+        sleep(MISSED_TIME);
+    }
+    load.hurry();
+    report(load.began, &format!("{}: {event:?} begins", node.name));
+    match event {
+        // The node returns sooner than queries may lag, because 0.1.2 sends them to nodes that are behind.
+        Event::Upgrade => assert!(node.terminate().success()),
+        Event::Pause => {
             node.signal(Signal::STOP);
             sleep(PAUSE);
             node.signal(Signal::CONT);
         }
-        1 | 4 => {
+        Event::Kill => {
             node.kill();
-            sleep(FAULT_TIME / 4);
-            start(node, cartwheel());
+            sleep(KILLED_TIME);
         }
-        kind => {
-            set_clock(node, if kind == 2 { "+1d" } else { "-1d" });
-            sleep(FAULT_TIME);
+        Event::Restart => {
+            assert!(node.terminate().success());
+            sleep(MISSED_TIME);
+        }
+        Event::Restore => {
+            assert!(node.terminate().success());
+            node.lose_disk();
+            let restored = restore(cluster, index, backup);
+            assert!(restored.status.success(), "{restored:?}");
+            fs::remove_dir_all(cluster.nodes[index].backup(backup)).expect("removed");
+        }
+        Event::WrongClock(offset) => {
+            set_clock(node, offset);
+            sleep(WRONG_CLOCK_TIME);
             set_clock(node, "+0");
         }
     }
+    let node = &mut cluster.nodes[index];
+    if !node.is_running() {
+        start(node, cartwheel());
+        wait_until(&format!("{} serves", node.name), || node.status()["serves"] == true);
+    }
+    report(load.began, &format!("{}: {event:?} ends", node.name));
+    // Wrong answers are most likely while the node catches up.
+    load.hurry();
 }
 
-/// Returns the lost keys and the resurrected keys.
-async fn wrong_keys(client: &Client, fates: &[(String, Fate)]) -> [Vec<String>; 2] {
-    let [mut lost, mut back] = [Vec::new(), Vec::new()];
-    for (key, fate) in fates {
-        let found = client.bucket("trial").get(key.clone()).pr(Quorum::All).await.expect("all homes answer");
-        match fate {
-            Fate::Kept if !found.values().any(|value| value.to_text() == *key) => lost.push(key.clone()),
-            Fate::Deleted if found.is_found() => back.push(key.clone()),
-            _ => {}
-        }
+/// Waits until any node may be stopped, so that the next fault is the only one.
+fn wait_until_healed(cluster: &Cluster) {
+    cluster.wait_until_drained();
+    for node in &cluster.nodes {
+        wait_until_ok(&format!("{} may be stopped", node.name), || {
+            let answer = node.cluster_command(&["ok-to-stop"]);
+            if answer.status.success() { Ok(()) } else { Err(format!("{answer:?}")) }
+        });
     }
-    [lost, back]
 }
 
 #[test]
 #[ignore = "it takes minutes, and needs the Python of ci/one-fault.sh"]
-#[expect(clippy::print_stdout, reason = "the trial reports what it has checked")]
-fn no_single_fault_loses_a_key_or_brings_one_back() {
+fn no_single_fault_causes_a_failed_call_or_a_wrong_answer() {
     let faults: usize = env::var("FAULTS").map_or(30, |count| count.parse().expect("FAULTS is a number"));
     let old_binary = env::var_os("OLD_BINARY").filter(|path| !path.is_empty());
     let pb = [(); NODES].map(|()| free_address().to_string());
     let mut cluster = start_cluster(&pb, old_binary.as_ref());
-    cluster.wait_until_drained();
+    wait_until_healed(&cluster);
+    for data_type in traffic::DATA_TYPES {
+        create_type(&cluster, data_type, data_type);
+    }
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let client = runtime.block_on(Client::connect(pb)).expect("connected");
     let mut load = Load::start(&runtime, &client, &cluster);
-    let upgrades = if old_binary.is_some() { NODES } else { 0 };
-    for step in 0..upgrades + faults {
-        sleep(Duration::from_secs(1));
-        load.hurry();
-        if step < upgrades {
-            assert!(cluster.nodes[step].terminate().success());
-            start(&mut cluster.nodes[step], cartwheel());
-        } else {
-            inject(&mut cluster, step - upgrades);
-        }
-        let ended_at = Instant::now();
-        cluster.wait_until_drained();
-        println!("step {}: the cluster has healed in {:.1?}", step + 1, ended_at.elapsed());
+    report(load.began, &format!("it is {}", humantime::format_rfc3339_millis(SystemTime::now())));
+    let upgrades = old_binary.iter().flat_map(|_| [Event::Upgrade; NODES]);
+    for (number, event) in upgrades.chain(FAULTS.into_iter().cycle().take(faults)).enumerate() {
+        sleep(CALM_TIME);
+        inject(&mut cluster, number % NODES, event, &mut load);
+        wait_until_healed(&cluster);
+        report(load.began, "the cluster has healed");
     }
-    let results = runtime.block_on(load.finish());
-    cluster.wait_until_drained();
-    println!("{upgrades} nodes were upgraded, and {faults} faults followed");
-    let verdicts = results.map(|(name, fates)| {
-        let count = |wanted| fates.iter().filter(|(_, fate)| *fate == wanted).count();
-        let [kept, deleted, failed] = [Fate::Kept, Fate::Deleted, Fate::Failed].map(count);
-        let [lost, back] = runtime.block_on(wrong_keys(&client, &fates));
-        println!("{name}: {} of {kept} kept keys are lost {lost:?}", lost.len());
-        println!("{name}: {} of {deleted} deleted keys are back {back:?}", back.len());
-        println!("{name}: {failed} keys were not checked because a call failed");
-        lost.is_empty() && back.is_empty() && 100 * failed < kept.min(deleted)
-    });
-    assert_eq!(verdicts, [true; 2], "a key is wrong, or too few calls have succeeded");
+    let has_passed = runtime.block_on(load.finish());
+    // Nodes that are dropped in a panic print their logs, which would bury the timeline.
+    cluster.nodes.clear();
+    assert!(has_passed, "see above; the logs and recordings are in {}", cluster.dir.keep().display());
 }
