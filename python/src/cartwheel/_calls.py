@@ -1,7 +1,7 @@
-"""The retry loop, which follows the same rules as the Rust client. Only the world does I/O.
+"""The retry loop, which follows the rule in conformance/retries.toml. Only the world does I/O.
 
 A read may go to any node, any number of times. A write has the same ID in all attempts. If a node may have applied it,
-the next attempt goes to the same node, unless that node is unreachable or does not respond.
+the next attempt goes to the same node, unless that node is silent. A numbered write stays only once.
 """
 
 import math
@@ -22,7 +22,7 @@ T = TypeVar("T")
 ATTEMPT_TIMEOUT = 10.0
 PING_TIMEOUT = 2 * CONNECT_TIMEOUT
 
-Kind = Literal["read", "write", "numbered write", "change", "write once"]
+Kind = Literal["read", "write", "numbered write", "write once"]
 """Each attempt of a numbered write supersedes the earlier ones, so no other write may use its ID."""
 
 Style = Literal["blocking", "async"]
@@ -94,13 +94,13 @@ class Call:
             has_responded = response is not None and not isinstance(error, errors.UnexpectedResponse)
             self._record(nodes[index], has_responded)
             silences += not has_responded and isinstance(error, errors.TimedOut | errors.Unreachable)
-            is_in_doubt = kind != "read" and _may_be_done(error)
+            is_in_doubt = kind != "read" and _may_be_done(error, response)
             in_doubt += is_in_doubt
             is_pinned = is_in_doubt and (has_responded or isinstance(error, errors.Broken))
-            if in_doubt and kind in ("numbered write", "change"):
+            if in_doubt and kind == "numbered write":
                 request = request._replace(headers=request.headers | {"X-Cartwheel-Attempt": str(in_doubt)})
-                is_pinned &= in_doubt < 2 or kind == "change"
-            is_final = isinstance(error, errors.Denied | errors.Refused) or (in_doubt and kind == "write once")
+                is_pinned &= in_doubt < 2
+            is_final = _is_permanent(error, response) or (in_doubt and kind == "write once")
             pause = retries.backoff * 2 ** min(attempt - 1, 8) * (0.5 + self.world.random_bits(8) / 510)
             if is_final or attempt >= retries.attempts:
                 break
@@ -150,7 +150,15 @@ class Call:
                 self.world.ping(index, timeout, partial(self._record, node))
 
 
-def _may_be_done(error: errors.Error) -> bool:
+def _is_permanent(error: errors.Error, response: Response | None) -> bool:
+    if response is not None and (code := response.headers.get("x-cartwheel-error-code")):
+        return code != "stopping" and not isinstance(error, errors.Overloaded | errors.QuorumUnmet | errors.TimedOut)
+    return isinstance(error, errors.Denied | errors.Refused)
+
+
+def _may_be_done(error: errors.Error, response: Response | None) -> bool:
+    if response is not None and response.headers.get("x-cartwheel-applied") == "no":
+        return False
     if isinstance(error, errors.UnexpectedResponse | errors.Refused):
         return error.may_be_done
     return not isinstance(error, errors.Unreachable | errors.Overloaded | errors.Denied)

@@ -93,7 +93,7 @@ class _DataType:
                 body = json.dumps({**(part or change), "context": context} if context else part or change).encode()
                 name_write(call, request, f"{int(request_id, 16) ^ (1 << 127):032x}" if part else request_id)
                 try:
-                    await call.send(Request(*request[:3], body), "change", written)
+                    await call.send(Request(*request[:3], body), "numbered write", written)
                 except Error as error:
                     error.may_be_done, error.request_id = error.may_be_done or number > 0, request_id
                     raise

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any, Protocol, TypeVar, cast, overload
 
 from ._calls import Call, Caller
-from ._errors import ConditionFailed, Denied, QuorumUnmet
+from ._errors import ConditionFailed, Denied, Error, QuorumUnmet
 from ._messages import PING, Request
 from ._objects import Content, Object, Term, header_value, headers_of, object_of
 from ._requests import (
@@ -108,11 +108,16 @@ async def put(
     try:
         await call.send(request, kind, written)
     except ConditionFailed as error:
-        if error.may_be_done or not (if_not_modified and context and await _is_still_deleted(call, path, context)):
+        try:
+            if not (if_not_modified and context and await _is_still_deleted(call, path, context)):
+                raise
+            del headers["X-Riak-If-Not-Modified"]
+            headers["If-None-Match"] = "*"
+            await call.send(request, kind, written)
+        except Error as last:
+            last.may_be_done |= error.may_be_done
+            last.request_id = error.request_id
             raise
-        del headers["X-Riak-If-Not-Modified"]
-        headers["If-None-Match"] = "*"
-        await call.send(request, kind, written)
     return key
 
 

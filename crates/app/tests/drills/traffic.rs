@@ -81,7 +81,11 @@ impl Worker {
     /// Performs one random operation. Fails if a call does, or if an answer is wrong.
     pub async fn step(&mut self, client: &Client) -> Result<(), String> {
         if self.random.below(10) == 0 {
-            return self.query(client).await;
+            let parity = Some(self.random.below(4) as i64).filter(|parity| *parity < 2);
+            let any_key = &self.keys[self.random.below(self.keys.len() as u64) as usize];
+            return self
+                .query(client, if parity.is_some() { VALUES } else { any_key.bucket_type }, parity)
+                .await;
         }
         // What a fault has left behind matters most to the next operations on the same key.
         if self.random.below(5) < 2 {
@@ -101,7 +105,10 @@ impl Worker {
             let result = self.begin(client, index).read().await;
             result.map_err(|error| self.describe(&self.keys[index], &format!("in the end, {error}")))?;
         }
-        self.query(client).await
+        for bucket_type in DATA_TYPES.into_iter().chain([VALUES]) {
+            self.query(client, bucket_type, None).await?;
+        }
+        self.query(client, VALUES, Some(0)).await
     }
 
     fn begin(&mut self, client: &Client, index: usize) -> Step<'_> {
@@ -116,11 +123,13 @@ impl Worker {
     }
 
     /// Lists a bucket, or queries the index for the values of one parity.
-    async fn query(&mut self, client: &Client) -> Result<(), String> {
+    async fn query(
+        &self,
+        client: &Client,
+        bucket_type: &'static str,
+        parity: Option<i64>,
+    ) -> Result<(), String> {
         let asked = Instant::now();
-        let parity = Some(self.random.below(4) as i64).filter(|parity| *parity < 2);
-        let any_key = &self.keys[self.random.below(self.keys.len() as u64) as usize];
-        let bucket_type = if parity.is_some() { VALUES } else { any_key.bucket_type };
         let bucket = client.bucket_type(bucket_type).bucket(self.bucket.clone());
         let listed = match parity {
             Some(parity) => {

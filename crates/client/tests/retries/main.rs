@@ -3,6 +3,7 @@
 
 mod pool;
 mod scripted;
+mod table;
 mod timeouts;
 
 use std::sync::Arc;

@@ -58,7 +58,6 @@ fn check(story: Story, known: Option<Exemption>) {
     for (what, story, placement, max) in [
         ("main steps", story, Placement::MainSteps, max),
         ("every step", story, Placement::EveryStep, max - 1),
-        ("staying clients", Story { has_staying_clients: true, ..story }, Placement::EveryStep, 1),
     ] {
         let report = search(story, placement, max);
         println!("{}, {what}: {report}", story.name);
@@ -120,14 +119,14 @@ fn an_increment_counts_once() {
 
 #[test]
 #[ignore = "second tier: slow"]
-fn only_a_retried_increment_outlives_a_delete() {
-    check(DELETED_COUNTER, Some(Exemption::RepeatedChange));
+fn a_deleted_counter_stays_deleted() {
+    check(DELETED_COUNTER, None);
 }
 
 #[test]
 #[ignore = "second tier: slow"]
-fn only_a_retried_add_outlives_a_remove() {
-    check(SET, Some(Exemption::RepeatedChange));
+fn a_removed_element_stays_removed() {
+    check(SET, None);
 }
 
 #[test]
@@ -143,17 +142,15 @@ fn values_expire_on_time() {
 }
 
 #[test]
-fn the_docs_show_the_cases_that_one_fault_causes() {
+fn the_docs_show_the_case_that_one_fault_causes() {
     let page =
         std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/design/schedules.md"))
             .unwrap();
-    for (story, case, schedules) in [(RETRY, Exemption::LaterAttempt, 1), (SET, Exemption::RepeatedChange, 9)]
-    {
-        let report = search(story, Placement::EveryStep, 1);
-        let finding = report.findings.get(&(Verdict::Exempt(case), 1)).expect("the case still exists");
-        assert!(page.contains(&finding.shortest), "the page lacks:\n{}", finding.shortest);
-        assert_eq!(finding.schedules, schedules, "{case:?}");
-    }
+    let report = search(RETRY, Placement::EveryStep, 1);
+    let finding =
+        report.findings.get(&(Verdict::Exempt(Exemption::LaterAttempt), 1)).expect("the case still exists");
+    assert!(page.contains(&finding.shortest), "the page lacks:\n{}", finding.shortest);
+    assert_eq!(finding.schedules, 1);
 }
 
 /// Returns the verdict and the fault count of the shortest failing schedule.

@@ -10,7 +10,7 @@ use cartwheel_core::listing::{Entry, Listing, ListingError, Query, Span};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
 use cartwheel_riak::content::Content;
-use cartwheel_riak::serve::Step;
+use cartwheel_riak::serve::{Failure, Step};
 use http::Method;
 use http::request::Parts;
 use tokio::sync::oneshot;

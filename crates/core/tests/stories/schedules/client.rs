@@ -4,14 +4,13 @@ use std::time::Duration;
 
 use cartwheel_core::datatype::{Op, SetOp, State};
 use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::internal::retry::{ATTEMPT_TIMEOUT, ATTEMPTS, FailureKind, NextAttempt, RetryPolicy};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::{Context, Siblings, Value};
 use cartwheel_core::{Answer, ClientError, ClientOp, ReadOptions, WriteOptions};
 
 use super::story::{Action, INCREMENTS, Story};
 
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
-const ATTEMPTS_MAX: u32 = 4;
 const BACKOFF: Duration = Duration::from_millis(50);
 
 pub struct Client {
@@ -20,6 +19,8 @@ pub struct Client {
     pub id: RequestId,
     pub node: u64,
     pub call: Option<CallId>,
+    /// Whether the node has said that `call` has had no effect.
+    pub is_not_applied: bool,
     /// When the next attempt starts, or `call` times out. `None` once the action has finished.
     pub wakes_at: Option<Instant>,
     failures: u32,
@@ -56,6 +57,7 @@ impl Client {
             id,
             node,
             call: None,
+            is_not_applied: false,
             wakes_at: Some(now),
             failures: 0,
             began_at: now,
@@ -79,12 +81,13 @@ impl Client {
 
     pub fn begin_attempt(&mut self, call: CallId, now: Instant) -> ClientOp {
         self.call = Some(call);
+        self.is_not_applied = false;
         self.wakes_at = Some(now + ATTEMPT_TIMEOUT);
         let put = |value, ttl| {
             let options = WriteOptions { ttl, ..WriteOptions::default() };
             ClientOp::Put { context: self.context(self.attempts_run), value, options }
         };
-        let context = self.read.as_ref().map(|read| read.context.clone());
+        let context = Some(self.context(self.attempts_run)).filter(|context| *context != Context::EMPTY);
         let update = |op| ClientOp::Update { op, context, options: WriteOptions::default() };
         match if self.is_reading() { Action::Get } else { self.action } {
             Action::Get => ClientOp::Get(ReadOptions::default()),
@@ -117,25 +120,27 @@ impl Client {
     }
 
     pub fn on_failure(&mut self, failure: &Failure, now: Instant) {
-        let may_have_run = match failure {
-            Failure::Unreachable => false,
-            Failure::ConnectionBroken | Failure::NoResponse => true,
-            Failure::Error(error) => {
-                matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. })
+        let kind = match failure {
+            Failure::NoResponse => FailureKind::NoResponse,
+            Failure::ConnectionBroken => FailureKind::MaybeExecuted,
+            Failure::Error(ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. })
+                if !self.is_not_applied =>
+            {
+                FailureKind::MaybeExecuted
             }
+            Failure::Unreachable | Failure::Error(_) => FailureKind::NotExecuted,
         };
-        self.attempts_run += u32::from(may_have_run && !self.is_reading());
-        let stays = match failure {
-            Failure::Unreachable | Failure::NoResponse => false,
-            Failure::ConnectionBroken => true,
-            Failure::Error(_) => may_have_run && self.story.has_staying_clients,
+        let policy = match (self.is_reading(), self.story.has_numbered_attempts) {
+            (true, _) => RetryPolicy::Read,
+            (false, true) => RetryPolicy::Numbered,
+            (false, false) => RetryPolicy::Named,
         };
-        if !stays || self.is_reading() {
+        if policy.after(kind, &mut self.attempts_run) == NextAttempt::OtherNode {
             self.node = self.node % self.story.nodes + 1;
         }
         self.call = None;
         self.failures += 1;
-        self.wakes_at = (self.failures < ATTEMPTS_MAX).then_some(now + BACKOFF);
+        self.wakes_at = (self.failures < ATTEMPTS).then_some(now + BACKOFF);
         self.ended_at = now;
     }
 

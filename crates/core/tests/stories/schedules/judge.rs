@@ -16,7 +16,7 @@ pub enum Guarantee {
     Once,
     AllShown,
     Converged,
-    /// With one fault, every action succeeds if its client moves on to the next node.
+    /// With one fault, every action succeeds if its client numbers its attempts.
     Available,
     Invariants,
 }
@@ -54,7 +54,7 @@ pub fn check_run(world: &World, faults: usize) -> Option<(Verdict, String)> {
             format!("the nodes do not converge, and show {shown:?}"),
         ));
     }
-    let must_succeed = faults <= 1 && !world.setting.story.has_staying_clients;
+    let must_succeed = faults <= 1 && world.setting.story.has_numbered_attempts;
     if let Some(failed) = actors.iter().find(|client| must_succeed && client.succeeded_at.is_none()) {
         found.push((Verdict::Broken(Guarantee::Available), format!("`{}` fails", failed.action)));
     }

@@ -75,22 +75,12 @@ pub struct Story {
     pub datatype: Option<Datatype>,
     pub lines: &'static [Line],
     pub has_numbered_attempts: bool,
-    /// Whether a client retries a write at the node that reported a timeout, rather than at the next one.
-    pub has_staying_clients: bool,
     pub flaw: Option<Flaw>,
 }
 
 impl Story {
     pub const fn new(name: &'static str, nodes: u64, lines: &'static [Line]) -> Self {
-        Self {
-            name,
-            nodes,
-            datatype: None,
-            lines,
-            has_numbered_attempts: true,
-            has_staying_clients: false,
-            flaw: None,
-        }
+        Self { name, nodes, datatype: None, lines, has_numbered_attempts: true, flaw: None }
     }
 
     pub const fn of(self, datatype: Datatype) -> Self {

@@ -105,6 +105,11 @@ impl World<'_> {
                 Output::Event(Event::StoreStalled { ticket }) if machine.cancel(ticket) => {
                     cancelled.push(ticket);
                 }
+                Output::Event(Event::NotApplied { call }) => {
+                    for client in self.clients.iter_mut().filter(|client| client.call == Some(call)) {
+                        client.is_not_applied = true;
+                    }
+                }
                 Output::StartOver { .. } => panic!("n{node} considers its disk stale"),
                 Output::Event(_) | Output::AdminReply(_) | Output::Contact { .. } | Output::Coverage(_) => {}
             }
