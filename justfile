@@ -120,6 +120,7 @@ ci-full $CARGO_INCREMENTAL="0":
     TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 {{optimized}} --test store -- --include-ignored crash_images a_flipped_bit
     CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --ignored full_disks
     CARTWHEEL_DISK_TRIALS=0..9 ci/test.sh --lib -- --ignored a_full_disk_regains
+    {{just_executable()}} drills
     ci/one-fault.sh
     ci/slow_links.py target/release/cartwheel
     TEST_TIME_LIMIT=1h CARTWHEEL_DEVIATIONS=3 {{optimized}} --test stories -- --include-ignored schedules::
@@ -131,6 +132,10 @@ ci-full $CARGO_INCREMENTAL="0":
     cargo run --release --locked -- paper all
     ci/scripts.sh ray
     ci/dist.sh
+
+# Run every ordinary event in every layout, or only the drills with `name` in theirs (docs/design/drills.md).
+drills seeds="0..20" name="":
+    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} CARTWHEEL_DRILLS={{quote(name)}} ci/test.sh --release --test drills -- --ignored
 
 # Plant real bugs of similar systems, and check that the simulator finds them.
 museum:

@@ -4,14 +4,14 @@
 //! a *cover*: a few nodes that between them include a home of every partition. Each node sends its entries in
 //! order, page by page, and the coordinator merges them into one sorted list without duplicates.
 //!
-//! **Guarantees.** As in Riak, they are those of a read with R = 1: each key is read from one of its homes.
+//! **Guarantees.** Each key is read from one of its homes, the one that is least behind.
 //!
-//! - The list contains what that home stores at the time of the query. It omits a write that the home has
-//!   missed, until hint delivery or anti-entropy repairs that.
+//! - The list contains what that home stores at the time of the query. A write from some seconds earlier
+//!   is missing only after several faults.
 //! - A key that all its homes store, and that no client writes or deletes during the listing, is listed
 //!   exactly once.
 //! - After a bucket's number of homes is increased, its old keys may exist only on their first homes for a
-//!   while. They are listed unless such a home is unavailable.
+//!   while. They are listed unless such a home is unavailable or still catching up.
 //! - Only versions that a get would return count.
 //! - A home that lost its disk is not asked about a partition that it has not recovered.
 //!

@@ -36,6 +36,7 @@ use crate::internal::{Input, Outbox};
 use crate::membership::{FailureDetector, Gossip};
 use crate::node_config::NodeConfig;
 use crate::read_policy::ReplicaLoad;
+use crate::replica::recent_writes::RecentWrites;
 use crate::replica::{HintDelivery, OwnershipHandoff, Reaper, RecordRebuilder, Sweeper};
 use crate::ring::RingVersion;
 use crate::startup::{Rescue, Startup};
@@ -59,6 +60,7 @@ struct Machines {
     offers: Offers,
     listings: Listings,
     hints: HintDelivery,
+    recent_writes: RecentWrites,
     /// Anti-entropy: comparisons of Merkle trees with other homes.
     exchanges: Exchanges,
     handoff: OwnershipHandoff,
@@ -102,6 +104,7 @@ impl Node {
             offers: Offers::default(),
             listings: Listings::default(),
             hints: HintDelivery::default(),
+            recent_writes: RecentWrites::default(),
             exchanges: Exchanges::default(),
             handoff: OwnershipHandoff::default(),
             reaper: Reaper::default(),

@@ -13,6 +13,7 @@ mod laws;
 mod ownership_handoff;
 pub(crate) mod reap;
 mod rebuild;
+pub(crate) mod recent_writes;
 pub(crate) mod record;
 mod serve;
 #[cfg(test)]

@@ -19,7 +19,7 @@ pub enum Fate {
 
 impl Fate {
     /// Returns the fate of a write that `must` be returned, or else `may` be returned.
-    fn of(must: bool, may: bool) -> Self {
+    pub(crate) fn of(must: bool, may: bool) -> Self {
         match (must, may) {
             (true, _) => Self::Live,
             (false, true) => Self::Either,
@@ -31,6 +31,7 @@ impl Fate {
 /// A write that can remove or replace others, with what is needed to decide how far its effect reaches.
 struct Remover<'a> {
     write: &'a Write,
+    is_certain: bool,
     /// The data type changes that are concurrent with `write`.
     concurrent_changes: Vec<Id>,
     /// The deletes and puts whose clients had seen `write`.
@@ -42,12 +43,17 @@ struct Remover<'a> {
 impl History {
     /// Returns the fate of each write at time `now`, indexed by [`Id`].
     pub fn fates(&self, now: &Times) -> Vec<Fate> {
-        let by_expiry = self.fates_by_expiry(now);
+        let withdrawable = self.withdrawable();
+        let by_expiry = self.fates_by_expiry(now, &withdrawable);
+        let retries: Vec<Id> = self.ids().filter(|&id| self.writes[id].attempt > 0).collect();
+        let superseded: Vec<bool> = self.ids().map(|id| self.is_superseded_change(id, &retries)).collect();
         let removers = self.ids().filter(|&id| can_remove(&self.writes[id]));
-        let removers: Vec<Remover<'_>> = removers.map(|id| self.remover(id, now)).collect();
+        let removers: Vec<Remover<'_>> =
+            removers.map(|id| self.remover(id, now, &superseded, &withdrawable)).collect();
         let fate = |id: Id| {
             let own = [by_expiry[id], Fate::of(self.writes[id].is_certain, true), self.fate_by_time(id)];
-            let by_removers = removers.iter().map(|remover| self.fate_by_remover(id, remover));
+            let by_removers =
+                removers.iter().map(|remover| self.fate_by_remover(id, remover, withdrawable.contains(id)));
             lowest(own.into_iter().chain(by_removers))
         };
         self.ids().map(fate).collect()
@@ -60,14 +66,16 @@ impl History {
     ///
     /// - Increments and grow-only elements cannot be told apart once merged, so they can survive along with
     ///   that change.
-    /// - A data type that expires forgets its removes.
-    fn fate_by_remover(&self, id: Id, remover: &Remover<'_>) -> Fate {
+    /// - A data type that expires forgets its removes. A [withdrawn](Self::withdrawable) attempt counts as expired.
+    fn fate_by_remover(&self, id: Id, remover: &Remover<'_>, is_withdrawable: bool) -> Fate {
         let write = &self.writes[id];
         if !remover.write.seen.contains(id) || !removes(remover.write, write) {
             return Fate::Live;
         }
         let can_be_carried = write.change().is_some_and(|(_, change)| {
-            remover.may_be_forgotten || matches!(change, Change::Count(_) | Change::Grow(_))
+            remover.may_be_forgotten
+                || is_withdrawable
+                || matches!(change, Change::Count(_) | Change::Grow(_))
         });
         let carries_write = |&other: &Id| other == id || self.writes[other].base.contains(id);
         let may_survive = can_be_carried && remover.concurrent_changes.iter().any(carries_write);
@@ -75,15 +83,15 @@ impl History {
         // that value is deleted.
         let is_cancelled = !remover.write.base.contains(id)
             && remover.deletes.iter().any(|&delete| !self.writes[delete].seen.contains(id));
-        Fate::of(false, may_survive || is_cancelled || !remover.write.is_certain)
+        Fate::of(false, may_survive || is_cancelled || !remover.is_certain)
     }
 
-    fn remover(&self, id: Id, now: &Times) -> Remover<'_> {
+    fn remover(&self, id: Id, now: &Times, superseded: &[bool], withdrawable: &Seen) -> Remover<'_> {
         let write = &self.writes[id];
         let is_concurrent = |&other: &Id| {
             let is_before = write.seen.contains(other) && write.base.contains(other);
             let is_after = other == id || self.writes[other].base.contains(id);
-            !is_before && !is_after && self.writes[other].change().is_some()
+            !is_before && !is_after && !superseded[other] && self.writes[other].change().is_some()
         };
         // A delete is still remembered after later changes expire, but not after a plain value that replaced
         // it expires.
@@ -94,7 +102,13 @@ impl History {
         let deletes_write =
             |&other: &Id| self.writes[other].change().is_none() && self.writes[other].seen.contains(id);
         let deletes = self.ids().filter(deletes_write).collect();
-        Remover { write, concurrent_changes, deletes, may_be_forgotten: self.writes.iter().any(forgets) }
+        Remover {
+            write,
+            is_certain: write.is_certain && !withdrawable.contains(id),
+            concurrent_changes,
+            deletes,
+            may_be_forgotten: self.writes.iter().any(forgets),
+        }
     }
 
     /// **A single-value bucket returns the latest write.**
@@ -122,7 +136,7 @@ impl History {
     /// A change therefore lives as long as any later change that was applied on top of it before it expired.
     /// Concurrent changes may each expire at their own time or with the last of them, depending on whether a
     /// node had merged them.
-    fn fates_by_expiry(&self, now: &Times) -> Vec<Fate> {
+    fn fates_by_expiry(&self, now: &Times, withdrawable: &Seen) -> Vec<Fate> {
         let mut fates = vec![Fate::Live; self.writes.len()];
         if self.writes.iter().all(|write| write.expires.is_none()) {
             return fates;
@@ -133,7 +147,8 @@ impl History {
         self.renew(&self.ids().collect(), now, Fate::Live, &mut fates);
         for id in self.ids().rev().filter(|&id| self.writes[id].change().is_some()) {
             let write = &self.writes[id];
-            self.renew(&write.base, &write.times, fates[id], &mut fates);
+            let fate = fates[id].min(Fate::of(!withdrawable.contains(id), true));
+            self.renew(&write.base, &write.times, fate, &mut fates);
         }
         fates
     }
@@ -174,12 +189,59 @@ impl History {
         };
         let is_safe = |id: Id| fates[id] == Fate::Live;
         let may_be_shown = |id: Id| match retries_of(id).next() {
-            None => fates[id] != Fate::Gone,
+            None => fates[id] != Fate::Gone && !self.is_superseded_change(id, attempts),
             Some(_) => {
                 !retries_of(id).any(|&retry| self.is_retry_remembered(retry, &self.writes_not_before(retry)))
             }
         };
         Fate::of(attempts.iter().copied().all(is_safe), attempts.iter().copied().any(may_be_shown))
+    }
+
+    /// **An attempt of a change may be withdrawn** if some write has its numbered retry and everything that the
+    /// attempt was applied to. It then renews and removes nothing, and wins against no other assignment. The same goes for a retry
+    /// that finds an earlier attempt, because it only needs to record its number.
+    pub(crate) fn withdrawable(&self) -> Seen {
+        let mut found = Seen::with_capacity(self.writes.len());
+        let is_change = |id: &Id| self.writes[*id].change().is_some();
+        let has = |holder: Id, id: Id| holder == id || self.writes[holder].base.contains(id);
+        for retry in self.ids().filter(is_change).filter(|&id| self.writes[id].attempt > 0) {
+            let Write { name, attempt, .. } = self.writes[retry];
+            for (id, earlier) in self.writes.iter().enumerate() {
+                if earlier.name != name || earlier.attempt >= attempt {
+                    continue;
+                }
+                let mut content: Seen = earlier.base.ones().filter(is_change).collect();
+                for delete in earlier.base.ones().filter(|id| !is_change(id)) {
+                    content.difference_with(&self.writes[delete].seen);
+                }
+                let withdraws = |holder| {
+                    has(holder, retry) && !has(holder, id) && content.ones().all(|base| has(holder, base))
+                };
+                if self.ids().any(withdraws) {
+                    found.insert(id);
+                } else if has(retry, id) && earlier.attempt + 1 < attempt {
+                    found.insert(retry);
+                }
+            }
+        }
+        found
+    }
+
+    /// **A numbered retry of a change supersedes an attempt that was applied to the same value**, unless another
+    /// change has built on that attempt.
+    fn is_superseded_change(&self, id: Id, retries: &[Id]) -> bool {
+        let write = &self.writes[id];
+        let supersedes = |&retry: &Id| {
+            let later = &self.writes[retry];
+            later.name == write.name
+                && later.attempt > write.attempt
+                && later.is_certain
+                && later.base.ones().eq(write.base.ones())
+                && self.is_retry_remembered(retry, &self.writes_not_before(retry))
+        };
+        write.change().is_some()
+            && retries.iter().any(supersedes)
+            && !self.writes.iter().any(|other| other.change().is_some() && other.base.contains(id))
     }
 
     /// **A counter recognises a retry, within limits.**

@@ -104,9 +104,11 @@ impl History {
         let fates = self.fates(now);
         let left: Vec<Id> = self.assignments().filter(|&id| fates[id] != Fate::Gone).collect();
         let mut result = fates.clone();
+        let withdrawable = self.withdrawable();
+        let as_rival = |id: Id| (id, fates[id].min(Fate::of(!withdrawable.contains(id), true)));
         for &id in &left {
             let rivals = left.iter().filter(|&&rival| self.path_of(rival) == self.path_of(id));
-            result[id] = fates[id].min(self.fate_among(id, rivals.map(|&rival| (rival, fates[rival]))));
+            result[id] = fates[id].min(self.fate_among(id, rivals.copied().map(as_rival)));
         }
         result
     }
@@ -123,7 +125,8 @@ impl History {
             return None;
         }
         let fates = self.fates(now);
-        writes.retain(|&id| fates[id] == Fate::Live);
+        let withdrawable = self.withdrawable();
+        writes.retain(|&id| fates[id] == Fate::Live && !withdrawable.contains(id));
         let text = "shows none of the assigned values".into();
         (!writes.is_empty()).then(|| Mismatch { wrong: Wrong::Lost, writes, path: path.clone(), text })
     }

@@ -129,7 +129,11 @@ fn run_all(drills: Vec<Drill>) {
 #[test]
 #[ignore = "second tier: slow"]
 fn one_ordinary_event_gives_no_wrong_answer() {
-    let seeds = std::env::var("CARTWHEEL_DRILL_SEEDS").unwrap_or_else(|_| "0..1".into());
+    let Ok(seeds) = std::env::var("CARTWHEEL_DRILL_SEEDS") else {
+        // A sample: each event in two of the layouts.
+        let pairs = EVENTS.iter().chain(&EVENTS).zip(LAYOUTS.iter().cycle());
+        return run_all(pairs.map(|(event, layout)| Drill::new(layout, *event, 0)).collect());
+    };
     let (first, end) = seeds.split_once("..").expect("the seeds are a range, such as 0..20");
     let filter = std::env::var("CARTWHEEL_DRILLS").unwrap_or_default();
     let mut drills = Vec::new();

@@ -14,6 +14,7 @@
 use super::Caller;
 use crate::boundary::{Answer, Condition, UnmetCondition};
 use crate::coordinator::put::PutRequest;
+use crate::time::Instant;
 
 /// A put that waits for a get.
 #[derive(Clone, Debug)]
@@ -29,10 +30,12 @@ pub(crate) struct ConditionalPut {
 #[derive(Clone, Debug)]
 pub(crate) enum ReadPurpose {
     Condition(Condition),
-    /// The local copy of a data type rejected the operation, or is known to be stale. The put fails if the get does.
+    /// The local copy of a data type rejected the operation. The put fails if the get does.
     Refused,
     /// This node may be behind. The put continues even if the get fails.
-    CatchUp,
+    CatchUp {
+        began_at: Instant,
+    },
 }
 
 impl ConditionalPut {

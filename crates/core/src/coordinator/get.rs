@@ -101,6 +101,8 @@ pub(crate) enum GetCaller {
     Client(CallId, SloppyReads),
     /// A put that has to read the key first.
     Put(Box<ConditionalPut>),
+    /// Nobody: the get only serves read repair.
+    Repair,
 }
 
 /// A put that was waiting for a get, with the result of that get. `None` if there is no put to resume.
@@ -200,7 +202,7 @@ impl Gets {
         let has_quorum = get.tally.is_met() || get.has_basic_quorum();
         if get.caller.is_some() && has_quorum && !get.awaits_more_replies(cx, op) {
             let count = u32::try_from(get.merged.versions().len()).unwrap_or(u32::MAX);
-            if count > 1 {
+            if count > 1 && !matches!(get.caller, Some(GetCaller::Repair)) {
                 cx.event(Event::SiblingsRead { key: get.key.clone(), count });
             }
             checked = get.respond(cx, Ok(get.response()));
@@ -323,6 +325,7 @@ impl Get {
                 cx.reply(call, result);
                 None
             }
+            GetCaller::Repair => None,
             GetCaller::Put(mut put) => {
                 put.is_applied = put.put.write.dot_in(&self.merged, None).is_some();
                 Some((put, result))

@@ -91,9 +91,10 @@ impl Liveness {
     }
 
     /// Records a message from any peer, and notes if it ends a time in which this node was cut off or paused.
-    pub fn on_contact(&mut self, now: Instant, config: &Config) {
+    pub fn on_contact(&mut self, from: NodeId, now: Instant, config: &Config) {
         let silence = now.since(self.last_contact.replace(now).unwrap_or(now));
-        let suspects_many = || self.suspected().count() >= self.peers.entries().len().min(3);
+        let suspects_many =
+            || self.is_suspected(from) && self.suspected().count() >= self.peers.entries().len().min(3);
         // The failure detector gets an answer from some peer in almost every interval.
         if silence >= 2 * config.swim_interval || (silence >= config.replica_timeout && suspects_many()) {
             self.rejoined_at = Some(now);

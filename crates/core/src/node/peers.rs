@@ -27,7 +27,7 @@ impl Machines {
         }
         // These reports come from the local driver, so they do not show that the peer is alive.
         if !matches!(message, Message::Link(LinkMessage::RoundTrip(_) | LinkMessage::Connected(_))) {
-            cx.env.liveness.on_contact(cx.now.monotonic, &cx.env.config);
+            cx.env.liveness.on_contact(from, cx.now.monotonic, &cx.env.config);
             cx.end_suspicion(from);
         }
         match message {

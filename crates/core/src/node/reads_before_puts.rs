@@ -32,12 +32,12 @@ impl Machines {
         }
         // The put can continue without the read, so the read gets only half of the time.
         let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 2;
-        let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp, put.clone());
+        let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp { began_at: cx.time() }, put.clone());
         self.read_for_put(cx, waiting, give_up_at).is_ok()
     }
 
-    /// Reads the key of an operation that cannot rely on the local copy of a data type, and then tries the
-    /// operation. If the read fails, so does the operation.
+    /// Reads the key of an operation that the local copy of a data type has rejected, and then tries the
+    /// operation again.
     pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) {
         let waiting = ConditionalPut::new(caller, ReadPurpose::Refused, put.clone());
         if let Err(error) = self.read_for_put(cx, waiting, put.expires_at) {
@@ -76,7 +76,7 @@ impl Machines {
             (ReadPurpose::Condition(_), Ok(_)) if is_applied => self.coordinate_or_forward(cx, caller, put),
             (ReadPurpose::Condition(condition), Ok(read)) => self.put_if(cx, caller, put, &condition, read),
             (ReadPurpose::Condition(_), Err(error)) => put.refuse(cx, caller, error),
-            (ReadPurpose::Refused | ReadPurpose::CatchUp, Ok(read)) => {
+            (ReadPurpose::Refused | ReadPurpose::CatchUp { .. }, Ok(read)) => {
                 // Only a complete state may be merged.
                 if read.seen.is_none() && !read.siblings.is_empty() {
                     cx.merge(put.key.clone(), read.siblings, None, Waiter::Ignored);
@@ -88,7 +88,11 @@ impl Machines {
                 self.puts.start(cx, caller, PutRequest { has_read: true, ..put });
             }
             (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
-            (ReadPurpose::CatchUp, Err(_)) => self.change_without_read(cx, caller, put),
+            // This node was cut off, so its copy is stale, and the homes are about to be reachable again.
+            (ReadPurpose::CatchUp { began_at }, Err(_)) if cx.env.liveness.rejoined_at > Some(began_at) => {
+                self.coordinate(cx, caller, put)
+            }
+            (ReadPurpose::CatchUp { .. }, Err(_)) => self.change_without_read(cx, caller, put),
         }
     }
 
@@ -113,10 +117,6 @@ impl Machines {
     /// would then retry it elsewhere, and the other nodes would not learn for a long time that this one has
     /// applied it too.
     fn change_without_read(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        if cx.is_rejoining() {
-            // The copy is almost certainly stale, and the homes are about to be reachable again.
-            return self.read_for_refused_put(cx, caller, &put);
-        }
         let reachable =
             cx.env.cluster.active().filter(|member| !cx.env.liveness.ignores_pings(*member)).count();
         match u8::try_from(reachable) {

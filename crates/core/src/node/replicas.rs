@@ -54,6 +54,8 @@ impl Machines {
                 if hint_home.is_none() && !cx.is_home(&key) {
                     let partition = cx.env.cluster.ring.partition(key.token());
                     self.handoff.schedule_check(cx, partition);
+                } else if hint_home.is_none() && cx.env.config.healing.read_repair {
+                    self.recent_writes.record(cx, from, &key);
                 }
                 self.puts.record_remote(cx, &key, &siblings);
                 ReplicaServer::on_write(cx, from, op, key, siblings, hint_home);

@@ -79,6 +79,11 @@ impl Machines {
             is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
         };
         self.gossip.on_timer(cx, work);
+        if self.gossip.serves(cx.env, cx.startup) && self.admit(cx).is_ok() {
+            for key in self.recent_writes.take_orphans(cx) {
+                self.gets.start_repair(cx, key);
+            }
+        }
         self.serve_waiting_clients(cx);
     }
 

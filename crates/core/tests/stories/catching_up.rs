@@ -4,6 +4,7 @@ use cartwheel_core::datatype::{MergedValue, Op, REQUESTS_MAX, State};
 use cartwheel_core::id::CallId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::message::ReplicaMessage;
+use cartwheel_core::version::Value;
 use cartwheel_core::{ClientError, ClientOp, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
@@ -90,17 +91,34 @@ fn homes_that_have_all_missed_a_delete_do_not_trust_each_other() {
 }
 
 #[test]
-fn a_node_with_leases_does_not_read_and_a_delete_waits_for_it() {
+fn with_leases_neither_a_change_nor_a_delete_waits_for_the_last_home() {
     let mut cluster = settled_cluster(3);
     increment(&mut cluster, 3, 1);
-    cluster.is_delayed = |_, _, message| {
-        matches!(message, Message::Replica(ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. }))
-    };
-    increment(&mut cluster, 3, 2);
-    assert!(cluster.delayed.is_empty());
-
-    cluster.is_delayed = is_write_to_n3;
+    increment(&mut cluster, 1, 2);
+    cluster.is_delayed = |_, to, _| to == 3;
+    increment(&mut cluster, 1, 4);
     let deleted = delete(&mut cluster, 1);
+    assert!(cluster.reply(deleted).unwrap().is_ok());
+    cluster.is_delayed = is_write_to_n3;
+    increment(&mut cluster, 3, 8);
+    cluster.end_delays();
+    assert_eq!(sum(&mut cluster), 8);
+}
+
+/// Deletes the key with W = 1 at n1, whose writes reach no other node.
+fn delete_alone(cluster: &mut TestCluster) -> CallId {
+    let read = cluster.get(1, Quorum::Default);
+    let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Replica(ReplicaMessage::Write { .. }));
+    let options = WriteOptions { w: Quorum::One, ..WriteOptions::default() };
+    cluster.ask(1, 1_000, ClientOp::Put { context, value: Value::Tombstone, options })
+}
+
+#[test]
+fn a_delete_that_no_majority_has_waits_for_a_node_with_leases() {
+    let mut cluster = settled_cluster(3);
+    increment(&mut cluster, 3, 1);
+    let deleted = delete_alone(&mut cluster);
     assert!(cluster.reply(deleted).is_none());
     cluster.end_delays();
     assert!(cluster.reply(deleted).unwrap().is_ok());
@@ -113,7 +131,7 @@ fn a_delete_waits_no_longer_than_the_lease_nor_than_its_client() {
         increment(&mut cluster, 3, 1);
         cluster.cut.insert(3);
         cluster.timeout = timeout;
-        let deleted = delete(&mut cluster, 1);
+        let deleted = delete_alone(&mut cluster);
         cluster.advance(wait);
         assert!(cluster.reply(deleted).is_some_and(Result::is_ok), "{timeout:?}");
     }
@@ -141,7 +159,7 @@ fn assert_unnumbered_retry_counts_once(interlude: impl FnOnce(&mut TestCluster))
     let mut cluster = settled_cluster(3);
     increment(&mut cluster, 3, 1);
     cluster.cut.insert(3);
-    increment_with(&mut cluster, 3, AMOUNT as u128, AMOUNT, Quorum::Default);
+    increment_with(&mut cluster, 3, AMOUNT as u128, AMOUNT, Quorum::One);
     increment(&mut cluster, 1, AMOUNT);
     let last = 2 * REQUESTS_MAX as i64;
     for amount in 2..last {

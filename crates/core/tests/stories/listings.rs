@@ -5,9 +5,10 @@ use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::OpId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::listing::{Entry, Listing, ListingError, ListingMessage, ListingOp, Query, Scan, Span};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Value;
-use cartwheel_core::{AdminOp, Key};
+use cartwheel_core::{AdminOp, Key, Quorum};
 
 use crate::lab::TestCluster;
 use crate::{LONG, SHORT};
@@ -308,7 +309,7 @@ fn a_listing_times_out_even_if_the_client_takes_no_more_parts() {
     let call = cluster.list(1, listing.clone());
     cluster.advance(LONG);
     assert_eq!(cluster.parts[&call].last(), Some(&Err(ListingError::Timeout)));
-    cluster.cut.extend([2, 3, 4, 5]);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Coverage(_));
     let call = cluster.list(1, listing);
     assert_eq!(cluster.collect_listing(1, call), Err(ListingError::Timeout));
     assert_eq!(cluster.listings(1), 0);
@@ -337,4 +338,58 @@ fn a_node_refuses_to_scan_partitions_that_it_does_not_hold() {
     let line =
         cluster.log.iter().find(|line| line.starts_with("n1 > n2: NotHere")).expect("n1 refuses the scan");
     assert!(line.contains("Partition(64)"), "the ring has only 64 partitions: {line}");
+}
+
+fn carts_at(cluster: &mut TestCluster, node: u64) -> Result<Vec<String>, ListingError> {
+    let call = cluster.list(node, keys_of("carts"));
+    cluster.collect_listing(node, call).map(|entries| key_texts(&entries))
+}
+
+fn is_write_to<const NODE: u64>(_: u64, to: u64, message: &Message) -> bool {
+    to == NODE && matches!(message, Message::Replica(ReplicaMessage::Write { .. }))
+}
+
+#[test]
+fn no_listing_reads_from_a_home_that_is_owed_hints() {
+    for has_changed_props in [false, true] {
+        let mut cluster = TestCluster::new(5);
+        if has_changed_props {
+            set_n_val(&mut cluster, "carts", 3);
+        }
+        cluster.advance(LONG);
+        cluster.is_delayed = |from, to, message| {
+            is_write_to::<5>(from, to, message) || matches!(message, Message::AntiEntropy(_))
+        };
+        fill(&mut cluster, 100);
+        cluster.advance(LONG);
+        for node in 1..=5 {
+            assert_eq!(carts_at(&mut cluster, node), Ok(even_names(100)), "n{node}");
+        }
+    }
+}
+
+#[test]
+fn a_node_without_a_quorum_lists_only_buckets_that_read_one_replica() {
+    let mut cluster = TestCluster::new(3);
+    fill(&mut cluster, 4);
+    cluster.cut.insert(3);
+    cluster.advance(LONG);
+    assert!(matches!(carts_at(&mut cluster, 3), Err(ListingError::Uncovered { .. })));
+    assert_eq!(carts_at(&mut cluster, 1), Ok(even_names(4)));
+    let props = Props { r: Some(Quorum::One), ..Props::default() };
+    cluster.administer(3, AdminOp::SetProps { bucket: bucket("carts"), props });
+    assert_eq!(carts_at(&mut cluster, 3), Ok(even_names(4)));
+}
+
+#[test]
+fn the_last_home_gets_a_write_whose_coordinator_stops_before_it_stores_a_hint() {
+    let mut cluster = TestCluster::new(3);
+    cluster.advance(LONG);
+    cluster.is_delayed = |from, to, message| {
+        (from == 1 && is_write_to::<3>(from, to, message)) || matches!(message, Message::AntiEntropy(_))
+    };
+    fill(&mut cluster, 1);
+    cluster.restart(1);
+    cluster.advance(10 * SHORT);
+    assert_eq!(carts_at(&mut cluster, 3), Ok(even_names(1)));
 }

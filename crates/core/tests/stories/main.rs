@@ -37,6 +37,8 @@ use lab::TestCluster;
 
 const LONG: Duration = Duration::from_secs(10);
 const SHORT: Duration = Duration::from_millis(300);
+/// How long a put that fallbacks have completed still waits for homes that have only just fallen silent.
+const GRACE: Duration = Duration::from_millis(750);
 
 #[test]
 fn a_put_is_acknowledged_only_after_w_copies_are_durable() {
@@ -340,7 +342,8 @@ fn a_refusal_is_certain_because_silent_nodes_have_only_had_an_offer() {
     cluster.restart(5);
     cluster.cut.extend(1..=4);
     let op = Op::Set(SetOp { adds: vec!["milk".into()], removes: vec![] });
-    let own = cluster.ask(5, 79, ClientOp::Update { op, context: None, options: WriteOptions::default() });
+    let options = WriteOptions { w: Quorum::One, ..WriteOptions::default() };
+    let own = cluster.ask(5, 79, ClientOp::Update { op, context: None, options });
     cluster.advance(LONG);
     assert!(matches!(cluster.reply(own), Some(Err(ClientError::Refused(_)))), "n5 itself refuses");
 }

@@ -70,8 +70,9 @@ fn without_allow_mult_a_delayed_put_keeps_the_time_of_its_request() {
     cluster.advance(SHORT);
     assert_eq!(cluster.reply(first), None);
     let second = cluster.put(4, "eggs", Context::EMPTY);
-    assert!(cluster.reply(second).unwrap().is_ok());
+    assert_eq!(cluster.disk(4).0, ["eggs"]);
     cluster.advance(LONG);
+    assert!(cluster.reply(second).unwrap().is_ok());
     assert!(cluster.reply(first).unwrap().is_ok());
     let read = cluster.get(4, Quorum::One);
     assert_eq!(cluster.values(read), ["eggs"]);
@@ -108,8 +109,7 @@ fn with_one_home_a_get_finds_the_write_on_a_fallback_before_hint_delivery() {
     let mut cluster = cluster_with(Props { n_val: Some(1), ..Props::default() });
     cluster.cut.insert(1);
     let put = cluster.put(2, "milk", Context::EMPTY);
-    cluster.advance(SHORT);
-    cluster.advance(SHORT);
+    cluster.advance(2 * SHORT + crate::GRACE);
     assert!(cluster.reply(put).is_some_and(Result::is_ok), "{:?}", cluster.reply(put));
     cluster.cut.clear();
     assert_eq!(cluster.disk(1).0, [] as [&str; 0], "the only home");

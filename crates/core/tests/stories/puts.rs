@@ -5,7 +5,7 @@ use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{ClientError, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
-use crate::{LONG, SHORT};
+use crate::{GRACE, LONG, SHORT};
 
 #[test]
 fn writes_continue_with_two_of_three_homes_down() {
@@ -13,10 +13,13 @@ fn writes_continue_with_two_of_three_homes_down() {
     cluster.cut.extend([2, 3]);
     let put = cluster.put(1, "milk", Context::EMPTY);
     assert_eq!(cluster.reply(put), None);
-    cluster.advance(SHORT);
+    cluster.advance(SHORT + GRACE);
     let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
-    assert_eq!(by, [1, 4], "a fallback's vote counts");
+    assert_eq!(by, [1, 4, 5], "a fallback's vote counts");
     assert_eq!(cluster.count_events(|event| matches!(event, Event::SloppyWrite { .. })), 1);
+    cluster.advance(2 * LONG);
+    let put = cluster.put(1, "eggs", Context::EMPTY);
+    assert!(cluster.reply(put).unwrap().is_ok(), "nothing waits for homes that are known to be down");
 }
 
 /// The fallbacks take longer than the replica timeout. By then, the coordinator has stored the hints itself.
@@ -29,6 +32,7 @@ fn a_fallback_that_is_late_still_counts_for_w() {
     cluster.advance(3 * SHORT);
     assert_eq!((cluster.reply(put), cluster.disk(1).1), (None, vec![2, 3]));
     cluster.sync(5);
+    cluster.advance(GRACE);
     let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
     assert_eq!(by, [1, 5]);
 }
@@ -98,8 +102,9 @@ fn a_fallback_replaces_a_coordinator_whose_sync_fails() {
     assert_eq!(cluster.reply(put), None, "n4 alone holds it durably");
     assert_eq!(cluster.disk(4), (vec!["milk".into()], vec![1]));
     cluster.sync(2);
+    cluster.advance(GRACE);
     let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
-    assert_eq!(by, [4, 2]);
+    assert_eq!(by[..2], [4, 2]);
 }
 
 #[test]

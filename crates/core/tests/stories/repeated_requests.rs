@@ -1,7 +1,7 @@
 //! A request that is retried under the same ID must be executed only once.
 
 use cartwheel_core::datatype::Op;
-use cartwheel_core::id::CallId;
+use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::internal::{Event, Message};
 use cartwheel_core::message::ForwardMessage;
 use cartwheel_core::version::{Context, Value};
@@ -196,4 +196,47 @@ fn retrying_a_put_that_timed_out_does_not_undo_a_later_write() {
     assert_eq!(answer.by.len(), 2, "the write is in the causal history of the version that replaced it");
     let read = cluster.get(2, Quorum::All);
     assert_eq!(cluster.values(read), ["milk bread"]);
+}
+
+#[test]
+fn a_retry_that_finds_its_first_attempt_still_supersedes_the_second() {
+    let mut cluster = TestCluster::new(3);
+    cluster.advance(LONG);
+    cluster.cut.insert(3);
+    for (attempt, node) in [(0, 1), (1, 3), (2, 1)] {
+        cluster.put_as(node, 77, "milk", Context::EMPTY.with_attempt(RequestId(77), attempt));
+    }
+    assert_eq!(cluster.disk(3).0, ["milk"]);
+    let read = cluster.get(1, Quorum::Default);
+    cluster.put(1, "eggs", cluster.reply(read).unwrap().as_ref().unwrap().context());
+    cluster.cut.clear();
+    cluster.advance(LONG);
+    let read = cluster.get(3, Quorum::All);
+    assert_eq!(cluster.values(read), ["eggs"]);
+}
+
+#[test]
+fn only_a_write_that_stored_nothing_is_marked_as_not_applied() {
+    let mut cluster = TestCluster::new(3);
+    cluster.cut.insert(3);
+    for (request, is_marked) in [(1, false), (1, false), (2, true)] {
+        let call = cluster.put_as(3, request, "milk", Context::EMPTY);
+        cluster.advance(2 * LONG);
+        assert!(cluster.reply(call).unwrap().is_err());
+        assert_eq!(
+            cluster.count_events(|event| *event == Event::NotApplied { call }),
+            usize::from(is_marked)
+        );
+    }
+    assert_eq!(cluster.disk(3).0, ["milk"]);
+}
+
+#[test]
+fn a_retry_that_a_disk_rejects_is_in_doubt_but_no_timeout() {
+    let mut cluster = TestCluster::new(3);
+    cluster.broken.extend([2, 3]);
+    cluster.put_as(1, 77, "milk", Context::EMPTY);
+    cluster.broken.insert(1);
+    let retry = cluster.put_as(1, 77, "milk", Context::EMPTY);
+    assert!(matches!(cluster.reply(retry), Some(Err(ClientError::QuorumUnmet { .. }))));
 }

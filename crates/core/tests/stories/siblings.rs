@@ -54,6 +54,7 @@ fn a_put_without_context_is_refused_beyond_the_limit_and_one_with_context_is_acc
 fn homes_accept_siblings_beyond_the_limit_from_each_other() {
     let mut cluster = cluster_with_sibling_limit(5);
     let write = |cluster: &mut TestCluster, node, values: [&'static str; 3]| {
+        cluster.advance(LONG);
         for value in values {
             let put = cluster.put(node, value, Context::EMPTY);
             cluster.advance(SHORT);
@@ -91,6 +92,7 @@ fn a_set_stops_growing_at_its_limit_but_merges_beyond_it_and_can_shrink() {
     };
     for (node, cut, elements) in [(2, vec![1, 5], ["milk", "eggs"]), (1, vec![2, 3, 4], ["salt", "corn"])] {
         cluster.cut = cut.into_iter().collect();
+        cluster.advance(LONG);
         assert_eq!(elements.map(|element| change(&mut cluster, node, element, &[])), [Ok(()), Ok(())]);
     }
     cluster.cut.clear();

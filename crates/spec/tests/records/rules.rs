@@ -109,3 +109,33 @@ fn an_increment_counts_twice_only_if_its_name_may_be_forgotten() {
         assert_eq!(allows(history, &[], 2), may_count_twice);
     }
 }
+
+#[test]
+fn a_removed_retry_takes_its_first_attempt_along_unless_another_change_has_built_on_that() {
+    for (attempt, is_built_on, may_return) in [(1, false, false), (0, false, true), (1, true, true)] {
+        let history = &mut History::default();
+        let first = change(history, Change::Add("milk".into()), &[], None);
+        let action = history.writes()[first].action.clone();
+        let retry = write(history, action, &[], |write| {
+            write.name = 0;
+            write.attempt = attempt;
+        });
+        change(history, Change::Remove("milk".into()), &[retry], None);
+        change(history, Change::Add("tea".into()), &[if is_built_on { first } else { retry }], None);
+        assert_eq!(allows(history, &["milk", "tea"], 0), may_return);
+    }
+}
+
+#[test]
+fn a_retried_assignment_must_stay_although_its_first_attempt_may_be_withdrawn() {
+    let history = &mut History::default();
+    for attempt in [0, 1] {
+        let action = Action::Change(Vec::new(), Change::Assign("milk".into()));
+        write(history, action, &[], |write| {
+            write.name = 0;
+            write.attempt = attempt;
+        });
+    }
+    assert!(allows(history, &["milk"], 0));
+    assert!(!allows(history, &[], 0));
+}

@@ -3,14 +3,27 @@
 
 use alloc::vec::Vec;
 
-use super::{Get, ReplicaRead};
-use crate::coordinator::quorum::{Needs, Role};
+use super::{Get, GetCaller, Gets, ReplicaRead};
+use crate::boundary::ReadOptions;
+use crate::coordinator::quorum::{GetNeeds, Needs, Role};
 use crate::cx::Cx;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
 use crate::internal::{Event, Update};
+use crate::key::Key;
 use crate::pending_storage::Waiter;
 use crate::version::Siblings;
+
+impl Gets {
+    /// Starts a get that only serves to repair the homes of `key`, unless this node is too busy.
+    pub fn start_repair(&mut self, cx: &mut Cx, key: Key) {
+        if let Ok(needs) = GetNeeds::of(&ReadOptions::default(), &cx.props_of_get(&key))
+            && self.admit(cx, &key, needs.needs).is_ok()
+        {
+            self.start(cx, GetCaller::Repair, key, needs, cx.time() + 4 * cx.env.config.replica_timeout);
+        }
+    }
+}
 
 impl Get {
     pub(super) fn repair_homes(&mut self, cx: &mut Cx, op: OpId) {

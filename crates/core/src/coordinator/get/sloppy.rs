@@ -27,7 +27,7 @@ impl ReplicaRead {
     }
 
     /// Returns whether the reply is worth waiting for, if the get would fail without it.
-    fn may_reply_late(&self, cx: &Cx) -> bool {
+    pub(super) fn may_reply_late(&self, cx: &Cx) -> bool {
         self.reply.is_none() && !cx.is_unreachable(self.node)
     }
 
@@ -54,8 +54,7 @@ impl Get {
         if !self.can_read_sloppily(cx) {
             return;
         }
-        // If one reply was late, the network may be so slow that nobody answers a ping in time.
-        let is_slow = self.reads.iter().any(|read| read.is_overdue && read.reply.is_some());
+        let is_slow = self.has_late_reply();
         let is_expected = |read: &ReplicaRead| match read.role {
             Role::Home => read.reply.is_none() && (is_slow || !read.is_unreachable(cx)),
             Role::Fallback => read.may_reply(cx),
@@ -63,6 +62,11 @@ impl Get {
         if self.is_urgent(cx) || (self.hedging.has_sent_all() && !self.reads.iter().any(is_expected)) {
             self.count_empty_fallbacks();
         }
+    }
+
+    /// Returns whether a reply was late. The network may then be so slow that nobody answers a ping in time.
+    pub(super) fn has_late_reply(&self) -> bool {
+        self.reads.iter().any(|read| read.is_overdue && read.reply.is_some())
     }
 
     /// Returns whether fallbacks without the key may count, and would meet the quorum.
@@ -143,9 +147,9 @@ impl Get {
             return Some(Ok(self.response()));
         }
         // An update can do without its read, so it does not wait for nodes that ignore pings.
+        let is_impatient = self.is_read_before_update() && !cx.is_rejoining();
         let is_awaited = |read: &ReplicaRead| {
-            read.may_reply_late(cx)
-                && !(self.is_read_before_update() && cx.env.liveness.ignores_pings(read.node))
+            read.may_reply_late(cx) && !(is_impatient && cx.env.liveness.ignores_pings(read.node))
         };
         if self.reads.iter().any(is_awaited) {
             return None;

@@ -10,7 +10,7 @@ use crate::id::OpId;
 impl Get {
     /// Returns whether this is the read before an update of a data type.
     pub(super) fn is_read_before_update(&self) -> bool {
-        matches!(&self.caller, Some(GetCaller::Put(put)) if matches!(put.purpose, ReadPurpose::CatchUp))
+        matches!(&self.caller, Some(GetCaller::Put(put)) if matches!(put.purpose, ReadPurpose::CatchUp { .. }))
     }
 
     /// Returns whether the read before an update may have missed an acknowledged delete. Without leases, any
@@ -29,11 +29,14 @@ impl Get {
     /// Asks all homes if the quorum depends on a fallback, or on a home that has lost its disk. Their copies
     /// can be arbitrarily old. Returns `true` if a better reply can be expected.
     pub(super) fn awaits_intact_home(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        if self.intact_homes(cx) >= usize::from(self.tally.needs().total) || !self.tally.is_met() {
+        let needs = self.tally.needs();
+        if self.intact_homes(cx) >= usize::from(needs.total.min(needs.n / 2 + 1)) || !self.tally.is_met() {
             return false;
         }
         self.send_all_delayed_reads(cx, op);
-        self.reads.iter().any(|read| read.role == Role::Home && read.may_reply(cx))
+        let is_patient = (self.has_late_reply() || cx.is_rejoining()) && !self.is_urgent(cx);
+        let mut homes = self.reads.iter().filter(|read| read.role == Role::Home);
+        homes.any(|read| read.may_reply(cx) || (is_patient && read.may_reply_late(cx)))
     }
 
     /// Returns the number of homes that have replied, and have not lost their disks.

@@ -18,7 +18,7 @@ impl Gets {
         let caller = match &get.caller {
             Some(GetCaller::Client(call, _)) => Caller::Client(*call),
             Some(GetCaller::Put(waiting)) => waiting.caller,
-            None => return,
+            Some(GetCaller::Repair) | None => return,
         };
         let Some(mut at) = cx.grant_time_for_transit(caller, get.timing.started_at) else { return };
         if let Some(GetCaller::Put(waiting)) = &mut get.caller {

@@ -4,7 +4,8 @@
 //!
 //! A listing asks one home of each key, so it may miss a key that only some homes held. There is one
 //! exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing
-//! must contain them if it could ask those homes. If a fault silently removed keys from a disk, the oracle
+//! must contain them if it could ask those homes, and no hints were waiting for them.
+//! If a fault silently removed keys from a disk, the oracle
 //! stops requiring them. A home that is recovering a lost disk counts as holding what the other homes held at
 //! the time of the loss.
 //!
@@ -19,6 +20,7 @@ use bytes::Bytes;
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::internal::{Event, Output};
 use cartwheel_core::listing::{
     Entry, Indexer, ListingOp, ListingReply, ListingRequest, Part, Query, index_entries,
 };
@@ -47,6 +49,8 @@ pub struct ListingOracle {
     /// The minimum time a listing's coordinator waits for a node before asking another one.
     patience_ns: u64,
     has_expiry: bool,
+    /// When a hint for each home was last removed.
+    hinted_ns: BTreeMap<NodeId, u64>,
     /// For each node that lost its disk, the keys that all other homes have held since. `None` if the
     /// scenario has no listings.
     to_recover: Option<BTreeMap<NodeId, BTreeSet<Key>>>,
@@ -97,6 +101,20 @@ impl ListingOracle {
         self.has_expiry = true;
     }
 
+    pub fn on_output(&mut self, at_ns: u64, output: &Output) {
+        if let Output::Event(Event::HintDelivered { home, .. } | Event::HintRedirected { home, .. }) = output
+        {
+            self.hinted_ns.insert(*home, at_ns);
+        }
+    }
+
+    /// Returns the homes for which a disk has hints, or had so recently that a coordinator may not know better.
+    fn hinted_homes(&self, snapshot: &ClusterSnapshot<'_>) -> BTreeSet<NodeId> {
+        let recent = self.hinted_ns.iter().filter(|(_, ns)| snapshot.at_ns <= **ns + 2 * self.patience_ns);
+        let stored = snapshot.processes.iter().flat_map(|process| process.disk.hint_totals());
+        stored.map(|(home, _)| home).chain(recent.map(|(home, _)| *home)).collect()
+    }
+
     fn skips_next(&mut self, at_ns: u64) -> bool {
         let begun = &mut self.begun[usize::from(at_ns >= self.faults_end_ns)];
         *begun += 1;
@@ -135,6 +153,7 @@ impl ListingOracle {
                 };
                 let required = permitted.iter().filter(is_required).cloned().collect();
                 let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
+                let hinted = self.hinted_homes(snapshot);
                 let running = ActiveListing {
                     states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
                     hidden: permitted.iter().filter(is_ever_hidden).cloned().collect(),
@@ -143,7 +162,9 @@ impl ListingOracle {
                     limit: listing.limit,
                     began_ns: snapshot.at_ns,
                     required,
-                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, holds),
+                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, |home, key| {
+                        holds(home, key) && !hinted.contains(home)
+                    }),
                     permitted,
                     returned: Vec::new(),
                 };

@@ -5,6 +5,7 @@
 //! - Even if the client retries, a node issues at most one dot for the request between two restarts, and none
 //!   if its record already has the version. The core can guarantee this only while the record remembers the
 //!   request: not if a fault removed the key, a fallback handed off its copy, or a causal history was pruned.
+//!   A [renewal](is_renewal) gets a dot too.
 //!
 //! A client may retry at a node that is unaware of the first attempt. The oracle counts such requests. If the
 //! client numbered its attempts, no state may hold an earlier attempt after it has seen a later one.
@@ -50,6 +51,12 @@ struct DotRecord {
     start: u64,
     count: u64,
     dot: Dot,
+}
+
+/// Returns whether a record with the version of attempt number `held` needs another for `attempt`. Only that
+/// can supersede the attempts in between.
+pub fn is_renewal(held: u64, attempt: u64) -> bool {
+    held + 1 < attempt
 }
 
 impl OncePerRequestOracle {
@@ -251,6 +258,15 @@ mod tests {
         made(&mut oracle, &mut findings, 3);
         let third = "n3 issued n3.1.1:1 for b/k at 0.003 s, although n2 had issued n2.1.1:1 for the same request itself";
         assert_eq!(findings.examples(Promise::OncePerRequest), [third]);
+    }
+
+    #[test]
+    fn the_next_attempt_and_an_unnumbered_one_may_not_renew_a_version() {
+        let cases = [(0, 0), (0, 1), (1, 2), (2, 0), (0, 2)];
+        assert_eq!(
+            cases.map(|(held, attempt)| is_renewal(held, attempt)),
+            [false, false, false, false, true]
+        );
     }
 
     #[test]

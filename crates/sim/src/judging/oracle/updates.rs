@@ -12,6 +12,7 @@ use super::codecs::Origin;
 use super::dots::IssuedDot;
 use super::findings::found;
 use super::handoff::{HandoffOracle, Removal};
+use super::once_per_request::is_renewal;
 use super::{ClusterSnapshot, Oracle, Promise, may_return, seconds};
 use crate::judging::facts::KeyFact;
 use crate::node_index::NodeIndex;
@@ -285,8 +286,12 @@ impl Oracle {
             .versions()
             .iter()
             .filter(|held| !held.has_expired())
-            .find(is_own)
-            .map(|version| version.dot);
+            .filter(is_own)
+            .max_by_key(|held| held.past.attempt_of(write.request));
+        let is_renewal = held.is_some_and(|held| {
+            is_renewal(held.past.attempt_of(write.request), write.context.0.attempt_of(write.request))
+        });
+        let held = held.filter(|_| !is_renewal).map(|version| version.dot);
         let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request };
         let may_skip = matches!(write.value, WriteContent::Changed(_)) && dot.counter == write.written_at.0;
         self.dots.on_dot_issued(issued, may_skip, &mut self.findings);
@@ -306,6 +311,7 @@ impl Oracle {
                 || self.known.losses.is_dropped_since(since_ns, node.id(), key)
                 || id.is_some_and(|id| self.siblings.may_return(id))
                 || keeps_one_value
+                || is_renewal
         };
         let is_repeated = snapshot.truth.is_repeated(request);
         self.once_per_request.on_dot_issued(issued, (held, is_repeated), is_forgotten, &mut self.findings);
