@@ -1,6 +1,7 @@
 //! The coordinator's side of gets, puts and listings. [`quorum`] decides when enough nodes have replied.
 
 mod conditional;
+pub(crate) mod copy_checks;
 mod forward;
 mod get;
 pub(crate) mod leases;

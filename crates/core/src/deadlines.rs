@@ -36,6 +36,7 @@ pub(crate) enum Timer {
     Expiry,
     /// Client requests that are waiting for clock readings may be served.
     Clocks,
+    CopyCheck(OpId),
 }
 
 impl Timer {

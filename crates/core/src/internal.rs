@@ -10,6 +10,7 @@ pub use crate::boundary::input::Input;
 pub use crate::boundary::output::{Outbox, Output};
 pub use crate::compat::Frozen;
 pub use crate::compat::stamp::{join_dot_and_stamp, split_dot_and_stamp};
+pub use crate::coordinator::copy_checks::DotsMessage;
 pub use crate::coordinator::leases::LeaseMessage;
 pub use crate::coordinator::recent_puts::PUTS_MIN;
 pub use crate::datatype::counter::KEPT_REQUESTS_MAX;

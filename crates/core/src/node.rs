@@ -28,6 +28,7 @@ use self::admission::ClientCall;
 pub use self::status::Status;
 use crate::anti_entropy::Exchanges;
 use crate::config::Boot;
+use crate::coordinator::copy_checks::CopyChecks;
 use crate::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts, SloppyReads};
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
@@ -55,6 +56,7 @@ pub struct Node {
 struct Machines {
     gets: Gets,
     puts: Puts,
+    copy_checks: CopyChecks,
     forwards: ForwardedPuts,
     /// The puts that peers have asked this node to coordinate, until they confirm or withdraw them.
     offers: Offers,
@@ -100,6 +102,7 @@ impl Node {
         let machines = Machines {
             gets: Gets::default(),
             puts: Puts::default(),
+            copy_checks: CopyChecks::default(),
             forwards: ForwardedPuts::default(),
             offers: Offers::default(),
             listings: Listings::default(),

@@ -27,6 +27,10 @@ pub(crate) enum Waiter {
     PutHint { op: OpId, home: NodeId },
     /// A peer reads this node's copy.
     Read { from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64> },
+    /// A data type operation checks this node's copy.
+    CopyCheck(OpId),
+    /// A peer asks which versions this node's copy has.
+    Dots { from: NodeId, op: OpId },
     /// A peer writes to this node's copy.
     Write { from: NodeId, op: OpId },
     /// Hint delivery reads a page of keys that have a hint for `home`.

@@ -37,7 +37,7 @@ impl Priority {
 pub fn kind_of(message: &Message) -> &'static str {
     match message {
         Message::Replica(ReplicaMessage::Confirm { .. }) => "handoff",
-        Message::Replica(_) => "replica",
+        Message::Replica(_) | Message::Dots(_) => "replica",
         Message::Forward(_) => "forward",
         Message::Liveness(_) | Message::Lease(_) | Message::Link(_) => "liveness",
         Message::AntiEntropy(_) => "anti_entropy",

@@ -205,7 +205,14 @@ impl Gets {
             if count > 1 && !matches!(get.caller, Some(GetCaller::Repair)) {
                 cx.event(Event::SiblingsRead { key: get.key.clone(), count });
             }
+            // The update will send its state to all homes, so they need no repair.
+            let is_over = get.is_read_before_update();
             checked = get.respond(cx, Ok(get.response()));
+            if is_over {
+                get.merged = Siblings::default();
+                self.finish(cx, op);
+                return checked;
+            }
         }
         get.send_delayed_reads(cx, op);
         if get.caller.is_none() {

@@ -129,6 +129,10 @@ impl Leases {
         (age(cx, report.asked_at) <= age_max).then_some(&report.lags)
     }
 
+    pub fn has_reports(&self) -> bool {
+        !self.reports.is_empty()
+    }
+
     /// Returns whether a member may have writes that this node will not get soon.
     pub fn is_out_of_touch(&self) -> bool {
         self.has_failed

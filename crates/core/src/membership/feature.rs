@@ -18,7 +18,7 @@ pub enum Feature {
     Leases,
     /// A member whose leave was cancelled stays.
     CancelledLeaves,
-    /// Members report which nodes lack their writes.
+    /// Members report which nodes lack their writes, and which versions of a key they have.
     LagReports,
 }
 

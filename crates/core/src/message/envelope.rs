@@ -6,6 +6,7 @@ use super::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
 use crate::coordinator::LeaseMessage;
+use crate::coordinator::copy_checks::DotsMessage;
 use crate::listing::ListingMessage;
 use crate::transit::LinkMessage;
 
@@ -30,8 +31,10 @@ pub enum Message {
     Swim(Bytes),
     /// Listings: requests for pages of entries, and the pages.
     Coverage(ListingMessage),
-    /// The leases that tell a node that it is caught up.
+    /// The reports that tell a node who is behind.
     Lease(LeaseMessage),
     /// Reports that a peer is slow rather than dead.
     Link(LinkMessage),
+    /// The check that a coordinator's copy of a data type is current.
+    Dots(DotsMessage),
 }

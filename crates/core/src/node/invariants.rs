@@ -64,6 +64,7 @@ impl Machines {
         match timer {
             Timer::Get(op) | Timer::GetState(op) | Timer::Hedge(op) => self.gets.contains(op),
             Timer::Put(op) => self.puts.contains(op),
+            Timer::CopyCheck(op) => self.copy_checks.contains(op),
             Timer::Forward(op) => self.forwards.contains(op),
             Timer::Offer(ticket) => self.offers.contains(ticket),
             Timer::Listing(call) => self.listings.contains(call),

@@ -38,6 +38,7 @@ impl Machines {
             }
             Message::Swim(payload) => self.failure_detector.on_message(cx, from, &payload),
             Message::Replica(message) => self.on_replica(cx, from, message),
+            Message::Dots(message) => self.on_dots(cx, from, message),
             Message::Forward(message) => self.on_forward(cx, from, message),
             // While this store may be stale, a recovering home gets no reply: it must not catch up without
             // the writes that only this store may have. Comparing cluster states shows if it is behind.

@@ -5,6 +5,7 @@ use alloc::sync::Arc;
 
 use super::Machines;
 use crate::boundary::{Answer, ClientError, Condition, QuorumKind, ReadOptions};
+use crate::coordinator::copy_checks::{CheckedCopy, CopyChecks, DotsMessage};
 use crate::coordinator::quorum::GetNeeds;
 use crate::coordinator::{
     Caller, CheckedPut, ConditionalPut, GetCaller, Leases, PutRequest, ReadPurpose, answer_caller,
@@ -12,9 +13,11 @@ use crate::coordinator::{
 use crate::cx::Cx;
 use crate::datatype::Op;
 use crate::flaw::Flaw;
+use crate::id::{NodeId, OpId};
 use crate::pending_storage::Waiter;
 use crate::replica::WriteContent;
 use crate::time::Instant;
+use crate::version::Siblings;
 
 impl Machines {
     /// Reads the key before a data type operation, because this node's copy may lack acknowledged writes.
@@ -27,9 +30,34 @@ impl Machines {
         }
         // With leases, the read needs only the nearest homes.
         Leases::renew(cx);
-        if self.puts.knows(put) {
-            return false;
+        !self.puts.knows(put)
+            && (self.copy_checks.start(cx, caller, put) || self.read_before_change(cx, caller, put))
+    }
+
+    pub(super) fn on_dots(&mut self, cx: &mut Cx, from: NodeId, message: DotsMessage) {
+        let is_trusted = cx.startup.is_serving() && self.gossip.has_compared_with(cx, from);
+        match message {
+            DotsMessage::Ask { op, key } => CopyChecks::on_ask(cx, from, op, key, is_trusted),
+            DotsMessage::Reply { op, dots } => {
+                let checked = self.copy_checks.on_reply(cx, from, op, dots.filter(|_| is_trusted));
+                self.on_copy_checked(cx, checked);
+            }
         }
+    }
+
+    pub(super) fn on_own_copy(&mut self, cx: &mut Cx, op: OpId, copy: Option<Siblings>) {
+        let checked = self.copy_checks.on_copy(cx, op, copy);
+        self.on_copy_checked(cx, checked);
+    }
+
+    pub(super) fn on_copy_checked(&mut self, cx: &mut Cx, checked: Option<CheckedCopy>) {
+        let Some(CheckedCopy { caller, put, is_current }) = checked else { return };
+        if is_current || !self.read_before_change(cx, caller, &put) {
+            self.puts.start(cx, caller, put);
+        }
+    }
+
+    fn read_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
         // The put can continue without the read, so the read gets only half of the time.
         let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 2;
         let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp { began_at: cx.time() }, put.clone());

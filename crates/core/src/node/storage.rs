@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::Machines;
 use crate::anti_entropy::ExchangeServer;
+use crate::coordinator::copy_checks::CopyChecks;
 use crate::cx::Cx;
 use crate::flaw::Flaw;
 use crate::internal::{Change, Event, StorageCompletion, Update};
@@ -67,6 +68,10 @@ impl Machines {
             (Read { result, .. }, Some(Waiter::Read { from, op, key, digest_reply_bytes_min })) => {
                 self.rebuild_if_damaged(cx, &key, &result);
                 ReplicaServer::on_read_done(cx, from, op, &key, digest_reply_bytes_min, result);
+            }
+            (Read { result, .. }, Some(Waiter::CopyCheck(op))) => self.on_own_copy(cx, op, result.ok()),
+            (Read { result, .. }, Some(Waiter::Dots { from, op })) => {
+                CopyChecks::answer(cx, from, op, result.ok())
             }
             (Read { result, .. }, Some(Waiter::ExchangeRead { op, key })) => {
                 self.rebuild_if_damaged(cx, &key, &result);
@@ -205,6 +210,7 @@ impl Machines {
             (Ok(Ok(change)), Waiter::Confirm { from, op, digest }) if change.siblings.digest() != digest => {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Differs));
             }
+            (Ok(Ok(change)), Waiter::CopyCheck(op)) => self.on_own_copy(cx, op, Some(change.siblings)),
             (Ok(Err(_)), Waiter::HandoffDrop) => self.handoff.on_kept(cx, &key),
             (Ok(Ok(change)), Waiter::ReapStamp { ring }) => {
                 self.reaper.on_stamped(cx, &key, ring, &change);
@@ -288,6 +294,7 @@ impl Machines {
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Err(error)),
             Waiter::HandoffDrop => self.handoff.finish_deletion(cx, false),
             Waiter::Expiry => self.sweeper.on_applied(cx, false),
+            Waiter::CopyCheck(op) => self.on_own_copy(cx, op, None),
             Waiter::ReapDrop | Waiter::ReapStamp { .. } => self.reaper.on_update_ended(cx),
             Waiter::Ignored | Waiter::Rebuild => {}
             other => unexpected("failed update", Some(&other)),

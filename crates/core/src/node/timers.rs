@@ -32,6 +32,10 @@ impl Machines {
                 let checked = self.gets.on_timer(cx, op);
                 self.on_put_checked(cx, checked);
             }
+            Timer::CopyCheck(op) => {
+                let checked = self.copy_checks.on_timer(cx, op);
+                self.on_copy_checked(cx, checked);
+            }
             Timer::Hedge(op) => self.gets.on_hedge(cx, op),
             Timer::GetState(op) => {
                 let checked = self.gets.on_late_state(cx, op);
@@ -74,7 +78,11 @@ impl Machines {
                 .has_put_of_other_n(cx)
                 .then(RingVersion::default)
                 .or_else(|| self.oldest_ring()),
-            has_puts: self.puts.running() + self.forwards.running() + self.offers.waiting() > 0
+            has_puts: self.puts.running()
+                + self.forwards.running()
+                + self.offers.waiting()
+                + self.copy_checks.running()
+                > 0
                 || self.gets.conditional_puts().next().is_some(),
             is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
         };
@@ -95,8 +103,12 @@ impl Machines {
     /// Returns whether an unanswered put computed its quorum for a different N. A put keeps its quorum when
     /// it moves to a new ring, so it must finish before the cluster relies on the new N.
     fn has_put_of_other_n(&self, cx: &Cx) -> bool {
-        let mut puts =
-            self.puts.unanswered().chain(self.forwards.requests()).chain(self.gets.conditional_puts());
+        let mut puts = self
+            .puts
+            .unanswered()
+            .chain(self.forwards.requests())
+            .chain(self.gets.conditional_puts())
+            .chain(self.copy_checks.requests());
         puts.any(|put| put.quorum_source.as_ref().is_some_and(|source| source.cluster_n != cx.n()))
     }
 }

@@ -63,7 +63,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel_check::{Violation, ViolationKind, WriteId};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::internal::{Event, Input, Message, Output, StorageCompletion, StorageOp};
+use cartwheel_core::internal::{DotsMessage, Event, Input, Message, Output, StorageCompletion, StorageOp};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::StoreMark;
 use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
@@ -395,7 +395,8 @@ impl Oracle {
             Input::Peer { message: Message::Membership(_), .. } => {}
             Input::Peer { message, .. } => {
                 // The coordinator of a forwarded data type update may start with a get of its own.
-                self.is_serving_peer = !matches!(message, Message::Forward(_));
+                self.is_serving_peer =
+                    !matches!(message, Message::Forward(_) | Message::Dots(DotsMessage::Reply { .. }));
                 if let Message::Forward(
                     ForwardMessage::Request { request, value, .. }
                     | ForwardMessage::Offer { request, value, .. },

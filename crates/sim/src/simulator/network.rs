@@ -137,7 +137,7 @@ impl Network {
     /// no copies.
     pub fn send(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), message: &Message) -> Delays {
         let seed = self.seed(now_ns, (from, to), message);
-        let is_of_request = matches!(message, Message::Replica(_) | Message::Forward(_));
+        let is_of_request = matches!(message, Message::Replica(_) | Message::Forward(_) | Message::Dots(_));
         self.carry(now_ns, from, to, Envelope { seed, leg: Leg::of(message), is_of_request }, || {
             message_size(message)
         })

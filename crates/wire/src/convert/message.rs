@@ -4,7 +4,7 @@ use std::time::Duration;
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, OpId, StoreId};
-use cartwheel_core::internal::{LeaseMessage, LinkMessage, Message};
+use cartwheel_core::internal::{DotsMessage, LeaseMessage, LinkMessage, Message};
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
 use cartwheel_core::message::{
     AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
@@ -34,6 +34,7 @@ impl From<&Message> for proto::Envelope {
             Message::Membership(message) => Conversation::Membership(message.into()),
             Message::Reap(message) => Conversation::Reap(message.into()),
             Message::Coverage(message) => Conversation::Listing(message.into()),
+            Message::Dots(message) => Conversation::Dots(message.into()),
             Message::Lease(message) => Conversation::Lease(message.into()),
             Message::Link(message) => Conversation::Link(message.into()),
             Message::Swim(payload) => Conversation::Swim(payload.clone()),
@@ -53,6 +54,7 @@ impl TryFrom<proto::Envelope> for Message {
             Conversation::Membership(message) => Self::Membership(message.try_into()?),
             Conversation::Reap(message) => Self::Reap(message.try_into()?),
             Conversation::Listing(message) => Self::Coverage(message.try_into()?),
+            Conversation::Dots(message) => Self::Dots(message.try_into()?),
             Conversation::Lease(message) => Self::Lease(message.try_into()?),
             Conversation::Link(message) => Self::Link(message.try_into()?),
             Conversation::Swim(payload) => {
@@ -86,6 +88,31 @@ impl TryFrom<proto::Link> for LinkMessage {
             }
             proto::link::Body::RoundTripNs(nanos) => Self::RoundTrip(Duration::from_nanos(nanos)),
             proto::link::Body::Connected(is_connected) => Self::Connected(is_connected),
+        })
+    }
+}
+
+impl From<&DotsMessage> for proto::CopyCheck {
+    fn from(message: &DotsMessage) -> Self {
+        use proto::copy_check::Body;
+        let (op, body) = match message {
+            DotsMessage::Ask { op, key } => (op, Body::Ask(key.into())),
+            DotsMessage::Reply { op, dots: Some(dots) } => (op, Body::Held(dots.into())),
+            DotsMessage::Reply { op, dots: None } => (op, Body::Unknown(())),
+        };
+        Self { op: op.0, body: Some(body) }
+    }
+}
+
+impl TryFrom<proto::CopyCheck> for DotsMessage {
+    type Error = DecodeError;
+    fn try_from(proto::CopyCheck { op, body }: proto::CopyCheck) -> Result<Self> {
+        use proto::copy_check::Body;
+        let op = OpId(op);
+        Ok(match choice("dots.body", body)? {
+            Body::Ask(key) => Self::Ask { op, key: key.try_into()? },
+            Body::Held(dots) => Self::Reply { op, dots: Some(dots.try_into()?) },
+            Body::Unknown(()) => Self::Reply { op, dots: None },
         })
     }
 }

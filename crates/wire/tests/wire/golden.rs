@@ -10,7 +10,7 @@ use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{LeaseMessage, LinkMessage, Message, Record};
+use cartwheel_core::internal::{DotsMessage, LeaseMessage, LinkMessage, Message, Record};
 use cartwheel_core::listing::{Entry, EntryPage, ListingMessage, Query, Refusal, Scan, Span};
 use cartwheel_core::membership::{
     Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue,
@@ -500,6 +500,20 @@ fn messages_of_a_handoff() {
         Message::Forward(ForwardMessage::Reply { op, result }),
         "120f090500000000000000220412024200",
     );
+}
+
+#[test]
+fn dots() {
+    let op = OpId(5);
+    assert_message(
+        Message::Dots(DotsMessage::Ask { op, key: Key::new(b"b", b"k") }),
+        "5a1109050000000000000012061201621a016b",
+    );
+    assert_message(
+        Message::Dots(DotsMessage::Reply { op, dots: Some(VersionVector::EMPTY) }),
+        "5a0b0905000000000000001a00",
+    );
+    assert_message(Message::Dots(DotsMessage::Reply { op, dots: None }), "5a0b0905000000000000002200");
 }
 
 #[test]

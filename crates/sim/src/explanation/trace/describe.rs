@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::{OpId, RequestId};
-use cartwheel_core::internal::{Change, Event, Input, LeaseMessage, Message, Output, Update};
+use cartwheel_core::internal::{Change, DotsMessage, Event, Input, LeaseMessage, Message, Output, Update};
 use cartwheel_core::listing::{ListingMessage, ListingOp, ListingReply, Part, Query};
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
 use cartwheel_core::replica::{UpdateError, WriteContent};
 use cartwheel_core::ring::Phase;
-use cartwheel_core::version::{Digest, Siblings, Value, Version};
+use cartwheel_core::version::{Digest, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Key};
 use serde_json::Value as Json;
 
@@ -312,6 +312,17 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
         ) => (MessagePurpose::Trees, anti_entropy(message)),
         Message::AntiEntropy(message) => (MessagePurpose::AntiEntropy, anti_entropy(message)),
         Message::Reap(message) => (MessagePurpose::Reap, reap(message)),
+        Message::Dots(DotsMessage::Ask { key, .. }) => (
+            MessagePurpose::Replica,
+            (MessageKind::DotsAsk, vec![key.clone()], "which versions do you have?".into()),
+        ),
+        Message::Dots(DotsMessage::Reply { dots, .. }) => {
+            let list = |dots: &VersionVector| {
+                Vec::from_iter(dots.entries().iter().map(ToString::to_string)).join(" ")
+            };
+            let text = dots.as_ref().map_or("unknown".into(), |dots| format!("[{}]", list(dots)));
+            (MessagePurpose::Replica, (MessageKind::DotsReply, Vec::new(), text))
+        }
         Message::Link(_) => membership(MessageKind::LinkReport, "I am slow, not dead".into()),
         Message::Lease(LeaseMessage::Ask { .. }) => {
             membership(MessageKind::LeaseAsk, "who has missed a write?".into())

@@ -248,6 +248,8 @@ pub(crate) enum MessageKind {
     LinkReport,
     LeaseAsk,
     LeaseGrant,
+    DotsAsk,
+    DotsReply,
     Ping,
     Pong,
     GossipDigest,

@@ -1,7 +1,7 @@
 //! Classification of messages, for deriving their random numbers.
 
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::{LeaseMessage, Message};
+use cartwheel_core::internal::{DotsMessage, LeaseMessage, Message};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
@@ -44,6 +44,8 @@ pub fn classify(message: &Message) -> (u8, Role) {
         Message::Lease(LeaseMessage::Ask { .. }) => (90, Role::OneWay),
         Message::Lease(LeaseMessage::Grant { .. } | LeaseMessage::Report { .. }) => (91, Role::OneWay),
         Message::Link(_) => (100, Role::OneWay),
+        Message::Dots(DotsMessage::Ask { op, .. }) => (110, Role::Request(*op, Subject::NONE)),
+        Message::Dots(DotsMessage::Reply { op, .. }) => (111, Role::FinalReply(*op)),
     }
 }
 

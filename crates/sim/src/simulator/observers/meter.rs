@@ -190,7 +190,7 @@ impl Meter {
                 Traffic::Gets
             }
             Message::Replica(_) => Traffic::Puts,
-            Message::Forward(_) | Message::Lease(_) => return Traffic::Puts,
+            Message::Forward(_) | Message::Lease(_) | Message::Dots(_) => return Traffic::Puts,
             Message::Liveness(_) | Message::Swim(_) | Message::Link(_) => return Traffic::FailureDetection,
             Message::AntiEntropy(_) => return Traffic::MerkleTrees,
             Message::Membership(_) => return Traffic::Gossip,

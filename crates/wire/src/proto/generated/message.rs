@@ -3,7 +3,7 @@
 /// Each frame between two nodes contains one envelope.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Envelope {
-    #[prost(oneof = "envelope::Conversation", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "envelope::Conversation", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub conversation: ::core::option::Option<envelope::Conversation>,
 }
 /// Nested message and enum types in `Envelope`.
@@ -31,6 +31,28 @@ pub mod envelope {
         Lease(super::Lease),
         #[prost(message, tag = "10")]
         Link(super::Link),
+        #[prost(message, tag = "11")]
+        Dots(super::CopyCheck),
+    }
+}
+/// The question which versions of a key a replica has, or the reply, which has the question's `op`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CopyCheck {
+    #[prost(fixed64, tag = "1")]
+    pub op: u64,
+    #[prost(oneof = "copy_check::Body", tags = "2, 3, 4")]
+    pub body: ::core::option::Option<copy_check::Body>,
+}
+/// Nested message and enum types in `CopyCheck`.
+pub mod copy_check {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Body {
+        #[prost(message, tag = "2")]
+        Ask(super::Key),
+        #[prost(message, tag = "3")]
+        Held(crate::proto::VersionVector),
+        #[prost(message, tag = "4")]
+        Unknown(()),
     }
 }
 /// A report about the link between two nodes. Sent only to peers that support protocol version 3.
