@@ -166,7 +166,6 @@ impl FurtherClusterKeys {
 impl FurtherKeys {
     /// Every additional key, with its section. The parser rejects a key that is missing here.
     pub(super) const PATHS: &[(&str, &str)] = &[
-        ("cluster", "defaults"),
         ("cluster", "fallbacks_fill_reads"),
         ("cluster", "storage_wait_max"),
         ("cluster", "tombstone_retention"),
@@ -185,6 +184,7 @@ impl FurtherKeys {
         ("cluster", "puts_remembered_max"),
         ("cluster", "read_repair_chance"),
         ("cluster", "shuffle_homes"),
+        ("cluster", "defaults"),
         ("workload", "conditional_every"),
         ("workload", "ledger_every"),
         ("workload", "routing"),
