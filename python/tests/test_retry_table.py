@@ -1,9 +1,9 @@
 """Runs the cases of conformance/retries.toml."""
 
+import tomllib
 from pathlib import Path
 
 import pytest
-import tomllib
 
 import cartwheel
 from cartwheel._world import RealWorld, Response

@@ -124,7 +124,7 @@ impl Put {
                 Err(Error::Failed { fate: Fate::Unknown, .. })
                     if matches!(self.is_still_deleted().await, Ok(true)) =>
                 {
-                    is_in_doubt = true
+                    is_in_doubt = true;
                 }
                 result => return result,
             }

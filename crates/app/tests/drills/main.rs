@@ -103,7 +103,7 @@ fn run_all(drills: Vec<Drill>) {
     let queue = Mutex::new(drills.into_iter().zip(1..));
     let failed = Mutex::new(0);
     // The test harness would hold back the output of `eprintln!` until the end.
-    let print = |line: String| writeln!(std::io::stderr(), "{line}").unwrap();
+    let print = |line: String| writeln!(std::io::stderr().lock(), "{line}").unwrap();
     let work = || {
         for (drill, number) in std::iter::from_fn(|| queue.lock().unwrap().next()) {
             if let Err(problem) = drill.run() {

@@ -73,7 +73,7 @@ impl Machines {
     fn on_lease(&mut self, cx: &mut Cx, from: NodeId, message: LeaseMessage) {
         match message {
             LeaseMessage::Ask { op } => {
-                Leases::on_ask(cx, from, op, self.puts.has_open_delete(cx.me(), from), self.lags(cx))
+                Leases::on_ask(cx, from, op, self.puts.has_open_delete(cx.me(), from), self.lags(cx));
             }
             LeaseMessage::Grant { op } => Leases::on_report(cx, from, op, true, Lags::new()),
             LeaseMessage::Report { op, grants_lease, lags } => {

@@ -71,7 +71,7 @@ impl Machines {
             }
             (Read { result, .. }, Some(Waiter::CopyCheck(op))) => self.on_own_copy(cx, op, result.ok()),
             (Read { result, .. }, Some(Waiter::Dots { from, op })) => {
-                CopyChecks::answer(cx, from, op, result.ok())
+                CopyChecks::answer(cx, from, op, result.ok());
             }
             (Read { result, .. }, Some(Waiter::ExchangeRead { op, key })) => {
                 self.rebuild_if_damaged(cx, &key, &result);

@@ -69,7 +69,7 @@ fn a_retry_that_changes_nothing_is_not_reported_as_durable() {
 #[test]
 fn the_cluster_state_is_not_saved() {
     after_each_displacement(|store| {
-        assert_eq!(store.save_cluster(save(cluster(3))), Err(StorageError::Failed))
+        assert_eq!(store.save_cluster(save(cluster(3))), Err(StorageError::Failed));
     });
 }
 
