@@ -28,6 +28,9 @@ pub enum LinkMessage {
     RoundTrip(Duration),
     /// An attempt to connect to the peer has failed, or has succeeded after such a failure.
     Connected(bool),
+    /// An attempt to connect has failed, because nothing listens at the peer's address. Unlike silence, this
+    /// shows that the peer is down, and that this node is not cut off.
+    Refused,
 }
 
 impl Cx<'_> {
@@ -72,12 +75,17 @@ impl Cx<'_> {
         rejoined_at.is_some_and(|at| self.time().since(at) < self.env.config.request_timeout / 2)
     }
 
-    /// Records whether the link to `node` could connect. A link reconnects only when it has a message to
+    /// Returns whether a time in which this node was cut off has ended after `started_at`. A request that has
+    /// spent its time in that cut must not settle for the first nodes to reconnect.
+    pub fn was_cut_off_since(&self, started_at: Instant) -> bool {
+        self.env.liveness.rejoined_at > Some(started_at)
+    }
+
+    /// Records the outcome of an attempt to connect to `node`. A link reconnects only when it has a message to
     /// send, so the node is pinged while it is disconnected.
-    pub fn on_connected(&mut self, node: NodeId, is_connected: bool) {
-        let since = (!is_connected).then(|| self.time());
-        self.env.liveness.set_unconnected_since(node, since);
-        if !is_connected {
+    pub fn on_connection_attempt(&mut self, node: NodeId, outcome: &LinkMessage) {
+        self.env.liveness.on_connection_attempt(node, self.now.monotonic, outcome);
+        if *outcome != LinkMessage::Connected(true) {
             self.begin_probing();
         }
     }

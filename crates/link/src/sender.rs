@@ -97,8 +97,8 @@ pub struct Sender {
     backoff: Duration,
     /// Whether the peer has shown signs of life, so that the next failure skips the backoff.
     has_returned: bool,
-    /// Whether the last connection attempt failed.
-    has_failed: bool,
+    /// The outcome of the last connection attempt.
+    last_attempt: LinkMessage,
     /// The longest recent round-trip time, and when it was measured.
     peak: (Duration, Instant),
     reported_round_trip: Duration,
@@ -120,7 +120,7 @@ impl Sender {
             connection: Connection::Closed { retry_at: Instant::default() },
             backoff: BACKOFF_MIN,
             has_returned: false,
-            has_failed: false,
+            last_attempt: LinkMessage::Connected(true),
             peak: Default::default(),
             reported_round_trip: Duration::ZERO,
             background_reads: VecDeque::new(),
@@ -191,24 +191,34 @@ impl Sender {
         let stream = Box::new(Stream::new(version, &self.queue.limits));
         self.connection = Connection::Open { stream, heard_at: now };
         self.backoff = BACKOFF_MIN;
-        self.set_failed(false);
+        self.report_attempt(LinkMessage::Connected(true));
     }
 
-    fn set_failed(&mut self, has_failed: bool) {
-        if std::mem::replace(&mut self.has_failed, has_failed) != has_failed {
-            self.queue.events.push_back(Event::Report(LinkMessage::Connected(!has_failed)));
+    fn report_attempt(&mut self, outcome: LinkMessage) {
+        if self.last_attempt != outcome {
+            self.last_attempt = outcome.clone();
+            self.queue.events.push_back(Event::Report(outcome));
         }
     }
 
     /// Records that an attempt failed or that the connection closed. `random` provides jitter, so that nodes
     /// do not retry in lockstep.
     pub fn on_failed(&mut self, now: Instant, random: u64) {
+        self.close(now, random, LinkMessage::Connected(false));
+    }
+
+    /// Like [`on_failed`](Self::on_failed), for an attempt which found that nothing listens at the address.
+    pub fn on_refused(&mut self, now: Instant, random: u64) {
+        self.close(now, random, LinkMessage::Refused);
+    }
+
+    fn close(&mut self, now: Instant, random: u64, outcome: LinkMessage) {
         if let Connection::Open { .. } = self.connection {
             self.queue.interrupt_transfers();
         } else {
             // By the time the peer is reachable again, no request will be waiting for these messages.
             self.queue.clear();
-            self.set_failed(true);
+            self.report_attempt(outcome);
         }
         let half = self.backoff / 2;
         let pause = half + Duration::from_nanos(random % half.as_nanos() as u64);

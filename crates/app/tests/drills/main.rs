@@ -131,7 +131,7 @@ fn run_all(drills: Vec<Drill>) {
 fn one_ordinary_event_gives_no_wrong_answer() {
     let Ok(seeds) = std::env::var("CARTWHEEL_DRILL_SEEDS") else {
         // A sample: each event in two of the layouts.
-        let pairs = EVENTS.iter().chain(&EVENTS).zip(LAYOUTS.iter().cycle());
+        let pairs = (0..2).flat_map(|shift| EVENTS.iter().zip(LAYOUTS.iter().cycle().skip(shift)));
         return run_all(pairs.map(|(event, layout)| Drill::new(layout, *event, 0)).collect());
     };
     let (first, end) = seeds.split_once("..").expect("the seeds are a range, such as 0..20");

@@ -21,7 +21,7 @@ pub const LAYOUTS: [Layout; 4] = [
 
 /// The name of each event, the counter that shows that it has happened, and its fault. The seed fills in the
 /// words in capitals.
-pub const EVENTS: [(&str, &str, &str); 17] = [
+pub const EVENTS: [(&str, &str, &str); 18] = [
     ("restart", "restarts", "restart = { AT, LASTS, node = NODE }"),
     ("kill", "kills", "kill = { AT, LASTS, node = NODE }"),
     ("pause", "pauses", "pause = { AT, LASTS, node = NODE }"),
@@ -39,6 +39,7 @@ pub const EVENTS: [(&str, &str, &str); 17] = [
     ("replace", "replacements", "replace = { AT, node = NODE, with = SPARE }"),
     ("rolling-restart", "rolling_restarts", "rolling_restart = { AT, lasts = '2s', every = '8s' }"),
     ("power-cut", "crashes", "crash = { AT, LASTS, node = NODE }"),
+    ("uneven-heal", "partial_partitions", "partial_partition = { AT, LASTS, pairs = [PAIR] }"),
 ];
 
 fn pick<T: Copy>(draws: &mut Draws, choices: &[T]) -> T {
@@ -58,9 +59,20 @@ pub fn scenario(layout: &Layout, event: &str, fault: &str, seed: u64) -> String 
     let lasts_ms = match event {
         "rolling-restart" => 8_000 * nodes,
         "join" | "leave" | "replace" => 20_000,
+        // Requests from the start of the cut are still waiting when it heals.
+        "uneven-heal" => draws.between(2_500, 5_000),
         _ => pick(draws, &[100, 1_000, 4_000, 8_000, 14_000, 14_000, 32_000]) + draws.below(500),
     };
     let slowness = if layout.distance_ms == 0 { [50, 200, 600] } else { [2, 4, 10] };
+    let fault = if event == "uneven-heal" {
+        let cuts = (1..=nodes).filter(|peer| *peer != node).map(|peer| {
+            let lasts = format!("lasts = '{}ms'", lasts_ms + draws.below(600));
+            fault.replace("LASTS", &lasts).replace("PAIR", &format!("[{node}, {peer}]"))
+        });
+        cuts.collect::<Vec<_>>().join("}, {")
+    } else {
+        fault.to_owned()
+    };
     let fault = fault
         .replace("LASTS", &format!("lasts = '{lasts_ms}ms'"))
         .replace("NODE", &node.to_string())
@@ -73,7 +85,7 @@ pub fn scenario(layout: &Layout, event: &str, fault: &str, seed: u64) -> String 
     // Only a node that is not a home of every key forwards puts.
     let moments = ["", "acknowledged", "responded", "forwarded", "accepted"];
     let fault = match pick(draws, &moments[..if nodes > 4 { 5 } else { 3 }]) {
-        "" => fault.replace("AT", &format!("at = '{at_ms}ms'")),
+        "" => fault.replace("AT", &format!("at = '{at_ms}ms'")).replace("}, {", "\n[[fault]]\n"),
         moment => {
             let delay_us = pick(draws, &[1, 4_000 + 4_000 * layout.distance_ms]);
             let fault = fault.replace("AT", &format!("at = '{}us'", draws.below(delay_us)));

@@ -187,8 +187,14 @@ fn an_event_that_did_not_happen_is_given_as_the_cause() {
 #[ignore = "second tier: slow"]
 fn a_seed_of_the_swarm_of_data_types_can_be_shrunk() {
     let directory = directory();
-    let bug = ["--seed", "3", "--flaw", "retry-new-coordinator", "--budget", "1s"];
-    let output = cartwheel(directory.path(), &[&["shrink", "--data-types"], &bug[..]].concat());
+    let bug = ["--data-types", "--flaw", "retry-new-coordinator", "--budget", "1s"];
+    // Which seeds are red changes with the protocol.
+    let mut outputs = (0..20).map(|seed| {
+        cartwheel(directory.path(), &[&["shrink", "--seed", &seed.to_string()], &bug[..]].concat())
+    });
+    let output = outputs
+        .find(|output| !text(output.stdout.clone()).contains("does not fail"))
+        .expect("a seed finds the bug");
     assert_eq!(output.status.code(), Some(0), "{}", text(output.stdout));
     let scenario = std::fs::read_to_string(directory.path().join("shrunk.toml")).unwrap();
     assert!(scenario.contains("[workload.data_types]"), "{scenario}");

@@ -222,9 +222,10 @@ fn show_recording(format: &str, inputs: u64) {
     let mut replay = cartwheel();
     replay.args(["replay", "--json", "--since", "0s", "--flight"]).arg(dir.path().join("data/flight"));
     let replayed = replay.arg("--report").arg(&page).arg("--trace").arg(&trace).output().expect("the binary");
-    // The status is 1 if the outputs of this release differ from the recorded ones.
-    assert!(matches!(replayed.status.code(), Some(0 | 1)), "{replayed:?}");
     let flight: serde_json::Value = serde_json::from_slice(&replayed.stdout).expect("JSON");
+    let differs =
+        flight["boots"].as_array().expect("boots").iter().any(|boot| boot["outputs_equal"] == false);
+    assert_eq!(replayed.status.code(), Some(differs.into()), "{replayed:?}");
     assert_eq!(flight["boots"][0]["inputs_read"], inputs, "{flight}");
     let [page, trace] = [page, trace].map(|path| std::fs::read_to_string(path).expect("written"));
     for key in ["siblings", "indexed", "deleted", "owed"] {

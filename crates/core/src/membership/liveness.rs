@@ -16,6 +16,7 @@ use crate::internal::Message;
 use crate::message::LivenessMessage;
 use crate::node_map::NodeMap;
 use crate::time::Instant;
+use crate::transit::LinkMessage;
 
 #[derive(Debug)]
 pub(crate) struct Liveness {
@@ -39,6 +40,7 @@ struct Peer {
     round_trip: Duration,
     /// Since when the link has been unable to connect. The peer's own connection may still work.
     unconnected_since: Option<Instant>,
+    refuses_connections: bool,
     is_suspected: bool,
     /// How often the peer has been pinged since it became suspected.
     pings: u32,
@@ -115,9 +117,16 @@ impl Liveness {
         self.peers.get(node)?.unconnected_since
     }
 
-    pub fn set_unconnected_since(&mut self, node: NodeId, since: Option<Instant>) {
+    /// Returns whether the link's last attempt found that nothing listens at the address of `node`.
+    pub fn refuses_connections(&self, node: NodeId) -> bool {
+        self.peers.get(node).is_some_and(|peer| peer.refuses_connections)
+    }
+
+    pub fn on_connection_attempt(&mut self, node: NodeId, now: Instant, outcome: &LinkMessage) {
         if let Some(peer) = self.peers.get_mut(node) {
-            peer.unconnected_since = since;
+            let has_failed = *outcome != LinkMessage::Connected(true);
+            peer.unconnected_since = has_failed.then(|| peer.unconnected_since.unwrap_or(now));
+            peer.refuses_connections = *outcome == LinkMessage::Refused;
         }
     }
 

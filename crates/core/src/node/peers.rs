@@ -26,13 +26,18 @@ impl Machines {
             return;
         }
         // These reports come from the local driver, so they do not show that the peer is alive.
-        if !matches!(message, Message::Link(LinkMessage::RoundTrip(_) | LinkMessage::Connected(_))) {
+        if !matches!(
+            message,
+            Message::Link(LinkMessage::RoundTrip(_) | LinkMessage::Connected(_) | LinkMessage::Refused)
+        ) {
             cx.env.liveness.on_contact(from, cx.now.monotonic, &cx.env.config);
             cx.end_suspicion(from);
         }
         match message {
             Message::Link(LinkMessage::RoundTrip(time)) => cx.env.liveness.set_round_trip(from, time),
-            Message::Link(LinkMessage::Connected(is_connected)) => cx.on_connected(from, is_connected),
+            Message::Link(outcome @ (LinkMessage::Connected(_) | LinkMessage::Refused)) => {
+                cx.on_connection_attempt(from, &outcome);
+            }
             Message::Link(LinkMessage::InTransit { ops }) => {
                 ops.into_iter().for_each(|op| self.on_in_transit(cx, from, op));
             }

@@ -117,7 +117,7 @@ impl Machines {
             }
             (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
             // This node was cut off, so its copy is stale, and the homes are about to be reachable again.
-            (ReadPurpose::CatchUp { began_at }, Err(_)) if cx.env.liveness.rejoined_at > Some(began_at) => {
+            (ReadPurpose::CatchUp { began_at }, Err(_)) if cx.was_cut_off_since(began_at) => {
                 self.coordinate(cx, caller, put);
             }
             (ReadPurpose::CatchUp { .. }, Err(_)) => self.change_without_read(cx, caller, put),

@@ -267,7 +267,8 @@ pub(crate) async fn run(
             }
             Err(error) => error,
         };
-        peer.with_sender(|sender| sender.on_failed(peer.now(), u64::from_le_bytes(runtime::random())));
+        let record = if reason.is_refused_connection() { Sender::on_refused } else { Sender::on_failed };
+        peer.with_sender(|sender| record(sender, peer.now(), u64::from_le_bytes(runtime::random())));
         peer.has_failed.store(true, Ordering::Relaxed);
         peer.report_attempt(&peer_inputs).await;
         if let HandshakeError::OwnNameInUse { occupied, .. } = reason {

@@ -58,8 +58,13 @@ impl Scenario {
                 256..=real.small_bytes_max as u32,
             ),
         ];
+        let implied = if self.has_real_defaults() && self.has_connections() {
+            ", which `defaults = \"real\"` implies"
+        } else {
+            ""
+        };
         let refuse = |key: &str, allowed: &str| {
-            Err((key.to_owned(), format!("allowed: only {allowed} `connections = true`")))
+            Err((key.to_owned(), format!("allowed: only {allowed} `connections = true`{implied}")))
         };
         if !self.has_connections() {
             let set = numbers.iter().find_map(|(key, value, _)| value.map(|_| *key));

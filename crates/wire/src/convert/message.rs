@@ -73,6 +73,7 @@ impl From<&LinkMessage> for proto::Link {
             }
             LinkMessage::RoundTrip(time) => proto::link::Body::RoundTripNs(to_nanos(*time)),
             LinkMessage::Connected(is_connected) => proto::link::Body::Connected(*is_connected),
+            LinkMessage::Refused => proto::link::Body::Refused(()),
         };
         Self { body: Some(body) }
     }
@@ -88,6 +89,7 @@ impl TryFrom<proto::Link> for LinkMessage {
             }
             proto::link::Body::RoundTripNs(nanos) => Self::RoundTrip(Duration::from_nanos(nanos)),
             proto::link::Body::Connected(is_connected) => Self::Connected(is_connected),
+            proto::link::Body::Refused(()) => Self::Refused,
         })
     }
 }

@@ -14,7 +14,8 @@ use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::internal::{
-    Change as RecordChange, Input, LeaseMessage, LinkMessage, Message, Record, Stamp, StorageCompletion,
+    Change as RecordChange, DotsMessage, Input, LeaseMessage, LinkMessage, Message, Record, Stamp,
+    StorageCompletion,
 };
 use cartwheel_core::listing::{
     Entry, EntryPage, Listing, ListingMessage, ListingOp, ListingRequest, Query, Refusal as ListingRefusal,
@@ -455,10 +456,13 @@ fn membership(g: &mut Gen) -> MembershipMessage {
 }
 
 fn message(g: &mut Gen) -> Message {
-    match below(g, 14) {
+    match below(g, 15) {
+        14 if any(g) => Message::Dots(DotsMessage::Ask { op: OpId(any(g)), key: key(g) }),
+        14 => Message::Dots(DotsMessage::Reply { op: OpId(any(g)), dots: any::<bool>(g).then(|| vector(g)) }),
         13 if any(g) => Message::Lease(LeaseMessage::Ask { op: OpId(any(g)) }),
         13 if any(g) => Message::Link(LinkMessage::InTransit { ops: vec![OpId(any(g)), OpId(any(g))] }),
         13 if any(g) => Message::Link(LinkMessage::Connected(any(g))),
+        13 if any(g) => Message::Link(LinkMessage::Refused),
         13 if any(g) => Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(any(g)))),
         13 if any(g) => Message::Lease(LeaseMessage::Report {
             op: OpId(any(g)),

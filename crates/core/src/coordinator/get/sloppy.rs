@@ -59,9 +59,14 @@ impl Get {
             Role::Home => read.reply.is_none() && (is_slow || !read.is_unreachable(cx)),
             Role::Fallback => read.may_reply(cx),
         };
-        if self.is_urgent(cx) || (self.hedging.has_sent_all() && !self.reads.iter().any(is_expected)) {
+        if self.must_settle(cx) || (self.hedging.has_sent_all() && !self.reads.iter().any(is_expected)) {
             self.count_empty_fallbacks();
         }
+    }
+
+    /// Returns whether the homes have had enough time, so that the get makes do with other replies.
+    pub(super) fn must_settle(&self, cx: &Cx) -> bool {
+        self.is_urgent(cx) && !cx.was_cut_off_since(self.timing.started_at)
     }
 
     /// Returns whether a reply was late. The network may then be so slow that nobody answers a ping in time.
@@ -119,7 +124,10 @@ impl Get {
 
     pub(super) fn result_at_timeout(&mut self, cx: &Cx) -> Result<Answer, ClientError> {
         self.try_sloppy_read(cx);
-        if self.tally.is_met() {
+        if self.lacks_intact_homes(cx) && !self.must_settle(cx) {
+            let got = self.intact_homes(cx) as u8;
+            Err(ClientError::Timeout { needed: self.tally.needs().total, got })
+        } else if self.tally.is_met() {
             Ok(self.response())
         } else if self.reads.iter().all(|read| read.reply.is_some() || read.seems_down(cx)) {
             Err(self.unmet_quorum())

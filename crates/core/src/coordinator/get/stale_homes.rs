@@ -29,18 +29,23 @@ impl Get {
     /// Asks all homes if the quorum depends on a fallback, or on a home that has lost its disk. Their copies
     /// can be arbitrarily old. Returns `true` if a better reply can be expected.
     pub(super) fn awaits_intact_home(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        let needs = self.tally.needs();
-        if self.intact_homes(cx) >= usize::from(needs.total.min(needs.n / 2 + 1)) || !self.tally.is_met() {
+        if !self.lacks_intact_homes(cx) {
             return false;
         }
         self.send_all_delayed_reads(cx, op);
-        let is_patient = (self.has_late_reply() || cx.is_rejoining()) && !self.is_urgent(cx);
+        let is_patient = (self.has_late_reply() || cx.is_rejoining()) && !self.must_settle(cx);
         let mut homes = self.reads.iter().filter(|read| read.role == Role::Home);
         homes.any(|read| read.may_reply(cx) || (is_patient && read.may_reply_late(cx)))
     }
 
+    /// Returns whether the quorum is met, but only with fallbacks or homes that have lost their disks.
+    pub(super) fn lacks_intact_homes(&self, cx: &Cx) -> bool {
+        let needs = self.tally.needs();
+        self.tally.is_met() && self.intact_homes(cx) < usize::from(needs.total.min(needs.n / 2 + 1))
+    }
+
     /// Returns the number of homes that have replied, and have not lost their disks.
-    fn intact_homes(&self, cx: &Cx) -> usize {
+    pub(super) fn intact_homes(&self, cx: &Cx) -> usize {
         let is_intact = |read: &&ReplicaRead| {
             read.role == Role::Home && read.state().is_some() && !cx.env.cluster.is_lost(read.node)
         };

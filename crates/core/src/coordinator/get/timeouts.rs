@@ -137,7 +137,8 @@ impl Get {
     fn resend_reads(&mut self, cx: &mut Cx, op: OpId) {
         let now = cx.time();
         let interval = cx.env.config.replica_timeout;
-        let pause = self.timing.resent_at.since(self.timing.started_at).min(cx.env.config.request_timeout);
+        let connected_at = self.timing.started_at.max(cx.env.liveness.rejoined_at.unwrap_or_default());
+        let pause = self.timing.resent_at.since(connected_at).min(cx.env.config.request_timeout);
         let is_due = now.since(self.timing.resent_at) >= pause;
         for read in &self.reads {
             if !read.is_pending() || read.node == cx.me() || now.since(read.sent_at) < interval {

@@ -43,7 +43,9 @@ impl Survey {
         let waited = cx.time().since(self.began_at);
         let report_of = |peer| Leases::lags_reported_by(cx, peer, waited + 4 * replica_timeout);
         let silent: Vec<NodeId> = cx.active_peers().filter(|peer| report_of(*peer).is_none()).collect();
-        let has_quorum = self.allows_minority || 2 * silent.len() <= cx.env.cluster.active().count();
+        // Members that are down acknowledge no writes, and the client could not ask them either.
+        let unreachable = silent.iter().filter(|peer| !cx.env.liveness.refuses_connections(**peer)).count();
+        let has_quorum = self.allows_minority || 2 * unreachable <= cx.env.cluster.active().count();
         let is_awaited = |peer: &NodeId| {
             if has_quorum {
                 waited < replica_timeout && !cx.env.is_unavailable(*peer)
@@ -54,7 +56,7 @@ impl Survey {
         if waited < self.patience && silent.iter().any(|peer| cx.is_rejoining() || is_awaited(peer)) {
             return Progress::Waiting;
         }
-        if !has_quorum || (!silent.is_empty() && cx.env.liveness.rejoined_at > Some(self.began_at)) {
+        if !has_quorum || (!silent.is_empty() && cx.was_cut_off_since(self.began_at)) {
             return Progress::NoQuorum;
         }
         for (node, lag) in cx.active_peers().filter_map(report_of).flatten() {

@@ -36,12 +36,13 @@ impl Delete {
 }
 
 impl Put {
-    /// Returns whether this put must not respond yet, although W is met. It never waits beyond a caller's
-    /// deadline.
+    /// Returns whether this put must not respond yet, although W is met. It lets a caller time out only
+    /// if a cut has kept this node from meeting W, so that the homes have had no chance to reply.
     pub(super) fn awaits_homes(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let latest_response = self.timer_at + cx.env.config.replica_timeout;
         (self.awaits_lease_holder(cx) || self.awaits_majority(cx, op))
-            && self.callers.iter().all(|waiting| latest_response < waiting.expires_at)
+            && (self.was_delayed_by_cut(cx)
+                || self.callers.iter().all(|waiting| latest_response < waiting.expires_at))
     }
 
     /// Returns whether fallbacks have completed W, although enough homes may still store the write.
@@ -73,7 +74,13 @@ impl Put {
         true
     }
 
-    fn homes_with_copy(&self) -> usize {
+    fn was_delayed_by_cut(&self, cx: &Cx) -> bool {
+        cx.was_cut_off_since(self.started_at)
+            && self.met_sloppily_at >= cx.env.liveness.rejoined_at
+            && self.request.needs.total > 1
+    }
+
+    pub(super) fn homes_with_copy(&self) -> usize {
         self.tally.by().iter().filter(|node| self.slots.is_home(**node)).count()
     }
 

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use super::running::Put;
 use super::{PutRequest, Puts, answer_caller};
-use crate::boundary::QuorumKind;
+use crate::boundary::{ClientError, QuorumKind};
 use crate::coordinator::Caller;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -112,8 +112,13 @@ impl Put {
 
     fn expire_callers(&mut self, cx: &mut Cx) {
         let now = cx.time();
+        let error = if self.tally.is_met() {
+            ClientError::Timeout { needed: self.request.needs.total, got: self.homes_with_copy() as u8 }
+        } else {
+            self.tally.timeout(QuorumKind::W, QuorumKind::Pw)
+        };
         for waiting in self.callers.extract_if(.., |waiting| waiting.expires_at <= now) {
-            answer_caller(cx, waiting.caller, Err(self.tally.timeout(QuorumKind::W, QuorumKind::Pw)));
+            answer_caller(cx, waiting.caller, Err(error.clone()));
         }
     }
 

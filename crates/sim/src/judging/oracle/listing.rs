@@ -109,10 +109,9 @@ impl ListingOracle {
     }
 
     /// Returns the homes for which a disk has hints, or had so recently that a coordinator may not know better.
-    fn hinted_homes(&self, snapshot: &ClusterSnapshot<'_>) -> BTreeSet<NodeId> {
-        let recent = self.hinted_ns.iter().filter(|(_, ns)| snapshot.at_ns <= **ns + 2 * self.patience_ns);
-        let stored = snapshot.processes.iter().flat_map(|process| process.disk.hint_totals());
-        stored.map(|(home, _)| home).chain(recent.map(|(home, _)| *home)).collect()
+    fn hinted_homes(&self, at_ns: u64, stored: impl Iterator<Item = NodeId>) -> BTreeSet<NodeId> {
+        let recent = self.hinted_ns.iter().filter(|(_, ns)| at_ns <= **ns + 2 * self.patience_ns);
+        stored.chain(recent.map(|(home, _)| *home)).collect()
     }
 
     fn skips_next(&mut self, at_ns: u64) -> bool {
@@ -153,7 +152,8 @@ impl ListingOracle {
                 };
                 let required = permitted.iter().filter(is_required).cloned().collect();
                 let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
-                let hinted = self.hinted_homes(snapshot);
+                let stored = snapshot.processes.iter().flat_map(|process| process.disk.hint_totals());
+                let hinted = self.hinted_homes(snapshot.at_ns, stored.map(|(home, _)| home));
                 let running = ActiveListing {
                     states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
                     hidden: permitted.iter().filter(is_ever_hidden).cloned().collect(),
@@ -433,5 +433,19 @@ fn matches_query(query: &Query, key: &Key) -> bool {
         Query::Buckets { bucket_type } => key.bucket_type() == &bucket_type[..],
         Query::Keys { bucket, span } => bucket.contains(key) && span.contains(key.key()),
         Query::Index { bucket, .. } => bucket.contains(key),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_first_home_is_excused_only_while_it_has_hints_and_shortly_after() {
+        let mut oracle = ListingOracle { patience_ns: 10, ..ListingOracle::default() };
+        oracle.hinted_ns.insert(NodeId(1), 100);
+        let excused = |at_ns| Vec::from_iter(oracle.hinted_homes(at_ns, [NodeId(2)].into_iter()));
+        assert_eq!(excused(120), [NodeId(1), NodeId(2)]);
+        assert_eq!(excused(121), [NodeId(2)]);
     }
 }

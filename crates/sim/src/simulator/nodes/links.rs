@@ -263,6 +263,10 @@ impl Simulator<'_> {
     }
 
     fn close(&mut self, link: &mut Link) {
+        self.close_with(link, Sender::on_failed);
+    }
+
+    fn close_with(&mut self, link: &mut Link, record: fn(&mut Sender, Instant, u64)) {
         let now_ns = self.agenda.now();
         if let Some(connection) = link.connection.take() {
             self.meter.count(Counter::ConnectionsClosed);
@@ -270,7 +274,7 @@ impl Simulator<'_> {
         }
         self.network.set_disrupted(now_ns, link.ends, true);
         link.oracle.on_obstacle(u64::MAX);
-        link.sender.on_failed(Instant(now_ns), self.network.draws_of_link(now_ns, link.ends).bits());
+        record(&mut link.sender, Instant(now_ns), self.network.draws_of_link(now_ns, link.ends).bits());
     }
 
     fn connect(&mut self, link: &mut Link) {
@@ -292,7 +296,7 @@ impl Simulator<'_> {
         let Some((_, has_answer)) = link.attempt.take_if(|(at_ns, _)| *at_ns <= now_ns) else { return };
         if !has_answer || self.nodes[to].node.is_none() {
             link.failed_ns = Some(now_ns);
-            return self.close(link);
+            return self.close_with(link, if has_answer { Sender::on_refused } else { Sender::on_failed });
         }
         if let Some(period) = link.time_without_connection(now_ns) {
             self.network.outages.on_disruption(link.ends, period);

@@ -58,7 +58,7 @@ pub mod copy_check {
 /// A report about the link between two nodes. Sent only to peers that support protocol version 3.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Link {
-    #[prost(oneof = "link::Body", tags = "1, 2, 3")]
+    #[prost(oneof = "link::Body", tags = "1, 2, 3, 4")]
     pub body: ::core::option::Option<link::Body>,
 }
 /// Nested message and enum types in `Link`.
@@ -71,6 +71,8 @@ pub mod link {
         RoundTripNs(u64),
         #[prost(bool, tag = "3")]
         Connected(bool),
+        #[prost(message, tag = "4")]
+        Refused(()),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
