@@ -135,7 +135,11 @@ ci-full $CARGO_INCREMENTAL="0":
 
 # Run every ordinary event in every layout, or only the drills with `name` in theirs (docs/design/drills.md).
 drills seeds="0..20" name="":
-    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} CARTWHEEL_DRILLS={{quote(name)}} ci/test.sh --release --test drills -- --ignored
+    TEST_TIME_LIMIT=4h CARTWHEEL_DRILL_SEEDS={{quote(seeds)}} CARTWHEEL_DRILLS={{quote(name)}} ci/test.sh --release --test drills -- --ignored no_wrong_answer
+
+# Check the budgets of the drills, and update the table in docs/operate/failure-costs.md.
+costs:
+    CARTWHEEL_UPDATE=1 ci/test.sh --release --test drills -- --ignored costs::
 
 # Plant real bugs of similar systems, and check that the simulator finds them.
 museum:

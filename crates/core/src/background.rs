@@ -24,7 +24,11 @@
 //! peer it sends data to. Client response times would hide the peer's disk, because a quorum does not wait
 //! for the slowest home. Requests served for peers are not measured: a replica cannot distinguish a peer's
 //! hint from a client's write, and background work must not throttle itself when there are no client
-//! requests. The latencies include the network, so the target must be longer than a round trip.
+//! requests. The round trip to a peer is subtracted, because distance is not load. And the rate is only lowered
+//! while there is background work that could be the cause.
+//!
+//! Expiry and reaping must keep up with the writes that cause them, however busy the node is. So each such
+//! write earns *credit*, and the limit applies only to the cleanup beyond that.
 //!
 //! Within that limit, work also [pauses](pause) between steps while the node is serving foreground requests.
 //!
@@ -52,6 +56,12 @@ const DECISIONS_PER_WINDOW: u32 = 60;
 /// A record counts once more for every full multiple of this size.
 const RECORD_BYTES: u64 = 4_096;
 
+/// The records of cleanup that a delete or an expiring write earns. A tombstone takes several scans and rounds.
+const CLEANUP_PER_WRITE: usize = 32;
+
+/// Limits the burst of cleanup that follows a long retention.
+const CLEANUP_CREDIT_MAX: usize = 1 << 20;
+
 /// Returns the extra cost, in records, of a record with `bytes` of values.
 pub(crate) fn surcharge(bytes: u64) -> u32 {
     u32::try_from(bytes / RECORD_BYTES).unwrap_or(u32::MAX)
@@ -73,7 +83,11 @@ struct Control {
     next_decision: Instant,
     was_throttled: bool,
     pause_factor: u32,
-    last_request: Option<Instant>,
+    /// The number of foreground requests so far.
+    requests: u64,
+    /// The records of background work since the last decision.
+    work: u64,
+    cleanup_credit: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,29 +143,59 @@ impl Background {
     pub fn admit(&mut self, now: Instant, least: u32, most: u32) -> Admission {
         let Some(control) = &mut self.0 else { return Admission { records: most.max(1), at: now } };
         control.advance(now);
-        control.bucket.take(now, control.rate, least, most)
+        let admission = control.bucket.take(now, control.rate, least, most);
+        control.work += u64::from(admission.records);
+        admission
     }
 
-    /// Admits the next step, with at most `most` records, and stores it in `last`. The step is preceded by a
-    /// pause if a foreground request arrived during the previous step or the wait before it.
-    pub fn admit_step(&mut self, now: Instant, most: u32, last: &mut Option<LastStep>) -> Admission {
-        let mut admission = self.admit(now, 1, most);
-        if let (Some(control), Some(last)) = (&self.0, *last)
-            && control.last_request.is_some_and(|at| at >= last.admitted)
-        {
+    /// Admits the next step with a peer at `distance`, of at most `most` records, and stores it in `last`. The step
+    /// is preceded by a pause if foreground requests arrived during the previous step or the wait before it.
+    pub fn admit_step(
+        &mut self,
+        now: Instant,
+        most: u32,
+        distance: Duration,
+        last: &mut Option<LastStep>,
+    ) -> Admission {
+        let Some(Control { rate, requests, pause_factor, limits, .. }) = self.0 else {
+            return self.admit(now, 1, most);
+        };
+        // Each step waits for a round trip, so smaller ones could not reach the rate.
+        let least = distance.saturating_mul(rate).saturating_mul(2).as_secs().min(most.into()) as u32;
+        let mut admission = self.admit(now, least, most);
+        if let Some(last) = *last {
             // Pauses never slow the work below the minimum rate.
-            let period_max = Duration::from_secs(admission.records.into()) / control.limits.floor;
-            admission.at = admission.at.max(now + last.pause(now, control.pause_factor, period_max));
+            let period_max = Duration::from_secs(admission.records.into()) / limits.floor;
+            admission.at =
+                admission.at.max(now + last.pause(now, pause_factor, period_max).min(last.demand(requests)));
         }
-        *last = Some(LastStep { admitted: now, began: admission.at });
+        *last = Some(LastStep { requests, began: admission.at });
         admission
     }
 
     /// Records the arrival of a request that a client is probably waiting for.
-    pub fn note_request(&mut self, now: Instant) {
+    pub fn note_request(&mut self) {
         if let Some(control) = &mut self.0 {
-            control.last_request = Some(now);
+            control.requests += 1;
         }
+    }
+
+    pub fn earn_cleanup(&mut self) {
+        if let Some(control) = &mut self.0 {
+            control.cleanup_credit = CLEANUP_CREDIT_MAX.min(control.cleanup_credit + CLEANUP_PER_WRITE);
+        }
+    }
+
+    pub fn has_cleanup_credit(&self) -> bool {
+        self.0.as_ref().is_some_and(|control| control.cleanup_credit > 0)
+    }
+
+    /// Returns how many of the `records` the credit does not cover.
+    pub fn spend_cleanup_credit(&mut self, records: usize) -> usize {
+        let Some(control) = &mut self.0 else { return records };
+        let paid = records.min(control.cleanup_credit);
+        control.cleanup_credit -= paid;
+        records - paid
     }
 
     /// Charges for work that bypassed admission. Other background work waits until the bucket has refilled.
@@ -159,6 +203,7 @@ impl Background {
         if let Some(control) = &mut self.0 {
             control.advance(now);
             control.bucket.charge(control.rate, cost);
+            control.work += u64::from(cost);
         }
     }
 
@@ -191,7 +236,9 @@ impl Control {
             next_decision: Instant::default(),
             was_throttled: false,
             pause_factor: 0,
-            last_request: None,
+            requests: 0,
+            work: 0,
+            cleanup_credit: 0,
         }
     }
 
@@ -219,7 +266,11 @@ impl Control {
         self.latencies.remove_expired(at);
         self.summary =
             LatencySummary { p99: self.latencies.quantile(99, 100), count: self.latencies.count() };
-        self.rate = next_rate(self.rate, self.summary, self.limits);
+        let next = next_rate(self.rate, self.summary, self.limits);
+        // Less work than the floor allows would continue at any rate.
+        let has_work =
+            core::mem::take(&mut self.work) > self.interval.saturating_mul(self.limits.floor).as_secs();
+        self.rate = if has_work { next } else { next.max(self.rate) };
         if self.summary.is_too_slow(self.limits.target) {
             self.latencies.clear();
         }
@@ -241,11 +292,12 @@ mod tests {
         background.status().unwrap().rate
     }
 
-    /// Records 100 accesses per second that take `ms` each, for `seconds` starting at `from`. Returns the end
-    /// time.
+    /// Records 100 accesses per second that take `ms` each, for `seconds` starting at `from`, beside some
+    /// background work. Returns the end time.
     fn run_foreground(background: &mut Background, from: u64, seconds: u64, ms: u64) -> u64 {
         for at in (0..seconds * 100).map(|i| from + i * 10 * MS) {
             background.observe(Instant(at), Duration::from_millis(ms));
+            background.charge(Instant(at), 2);
         }
         from + seconds * 1_000 * MS
     }
@@ -315,15 +367,32 @@ mod tests {
         let mut background = background();
         background.0.as_mut().unwrap().pause_factor = 3;
         let mut last = None;
-        let mut next_step_ms = |now_ms: u64, request_ms: Option<u64>| {
-            request_ms.into_iter().for_each(|ms| background.note_request(Instant(ms * MS)));
-            background.admit_step(Instant(now_ms * MS), 64, &mut last).at.0 / MS
+        let mut next_step_ms = |now_ms: u64, requests: u32| {
+            (0..requests).for_each(|_| background.note_request());
+            background.admit_step(Instant(now_ms * MS), 64, Duration::ZERO, &mut last).at.0 / MS
         };
-        assert_eq!(next_step_ms(10, Some(9)), 10, "the first step does not wait");
-        assert_eq!(next_step_ms(12, Some(11)), 18);
-        assert_eq!(next_step_ms(19, Some(13)), 22, "the pause does not count as work");
-        assert_eq!(next_step_ms(30, None), 30);
-        assert_eq!(next_step_ms(660, Some(40)), 670, "64 records take 640 ms at the lowest rate");
+        assert_eq!(next_step_ms(10, 100), 10, "the first step does not wait");
+        assert_eq!(next_step_ms(12, 100), 18);
+        assert_eq!(next_step_ms(19, 100), 22, "the pause does not count as work");
+        assert_eq!(next_step_ms(30, 0), 30);
+        assert_eq!(next_step_ms(660, 100), 670, "64 records take 640 ms at the lowest rate");
+        assert_eq!(next_step_ms(680, 2), 681, "two requests need no long pause");
+    }
+
+    #[test]
+    fn slow_accesses_do_not_lower_the_rate_without_background_work() {
+        let mut background = background();
+        for at in 0..1_000 {
+            background.observe(Instant(at * 10 * MS), Duration::from_millis(200));
+        }
+        assert_eq!(rate(&background), 10_000);
+    }
+
+    #[test]
+    fn steps_with_a_distant_peer_are_large_enough_for_the_lowest_rate() {
+        let mut background = background();
+        let end = run_foreground(&mut background, 0, 30, 200);
+        assert_eq!(background.admit_step(Instant(end), 64, Duration::from_millis(70), &mut None).records, 14);
     }
 
     #[test]

@@ -4,7 +4,6 @@ mod conditional;
 pub(crate) mod copy_checks;
 mod forward;
 mod get;
-pub(crate) mod leases;
 mod listings;
 mod offers;
 mod put;
@@ -12,15 +11,16 @@ pub mod quorum;
 pub(crate) mod read_plans;
 pub(crate) mod recent_puts;
 mod remote_puts;
+pub(crate) mod reports;
 mod request_memory;
 
 pub(crate) use conditional::{ConditionalPut, ReadPurpose};
 pub(crate) use forward::ForwardedPuts;
 pub(crate) use get::{CheckedPut, GetCaller, Gets, SloppyReads};
-pub(crate) use leases::{LeaseMessage, Leases};
 pub(crate) use listings::{Listings, LocalScan};
 pub(crate) use offers::Offers;
 pub(crate) use put::{PutRequest, Puts, answer_caller};
+pub(crate) use reports::{ReportMessage, Reports};
 
 use crate::id::{CallId, NodeId, OpId};
 

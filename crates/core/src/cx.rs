@@ -16,7 +16,7 @@ use crate::boundary::{Answer, ClientError, ClientReply};
 use crate::bucket::EffectiveProps;
 use crate::clocks::{Clocks, ClusterTime};
 use crate::config::{Boot, Config};
-use crate::coordinator::Leases;
+use crate::coordinator::Reports;
 use crate::coordinator::read_plans::ReadPlanner;
 use crate::deadlines::{Deadlines, Timer};
 use crate::flaw::Flaw;
@@ -29,7 +29,7 @@ use crate::node_config::NodeConfig;
 use crate::overload::RetryBudget;
 use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter};
-use crate::replica::{HintTotals, WriteBarrier};
+use crate::replica::{HintTotals, RenewedHints, WriteBarrier};
 use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
 use crate::startup::Startup;
 use crate::storage::Ticket;
@@ -58,7 +58,8 @@ pub(crate) struct Env {
     /// The running requests whose clients have set a timeout.
     pub calls_with_timeout: BTreeSet<CallId>,
     pub liveness: Liveness,
-    pub leases: Leases,
+    pub reports: Reports,
+    pub renewed_hints: RenewedHints,
     pub read_planner: ReadPlanner,
     pub hint_totals: HintTotals,
     pub cluster: Arc<Cluster>,
@@ -111,7 +112,8 @@ impl Env {
             waiting_forwarders: BTreeSet::new(),
             calls_with_timeout: BTreeSet::new(),
             liveness,
-            leases: Leases::default(),
+            reports: Reports::default(),
+            renewed_hints: RenewedHints::default(),
             hint_totals,
             cluster_digest: cluster.digest(),
             cluster,
@@ -431,6 +433,12 @@ impl Cx<'_> {
             _ => None,
         };
         let ticket = self.env.pending_storage.issue(waiter, update);
+        if let Some((key, update)) = update {
+            self.env.renewed_hints.on_update(key, update);
+            if update.needs_reaping() {
+                self.env.background.earn_cleanup();
+            }
+        }
         self.out.push(Output::Storage(StorageRequest { ticket, op }));
     }
 
@@ -491,13 +499,20 @@ impl Cx<'_> {
 
     /// Records the arrival of a request that a client is probably waiting for.
     pub fn foreground_request(&mut self) {
-        self.env.background.note_request(self.now.monotonic);
+        self.env.background.note_request();
     }
 
-    /// Records that a replica has replied to a foreground request that was sent at `sent_at`.
-    pub fn foreground_access(&mut self, sent_at: Instant) {
+    /// Records that `node` has replied to a foreground request that was sent at `sent_at`.
+    pub fn foreground_access(&mut self, node: NodeId, sent_at: Instant) {
         let now = self.time();
-        self.env.background.observe(now, now.since(sent_at));
+        let took = now.since(sent_at);
+        self.watch(node, took);
+        // The first replies of a distant node arrive before its distance is known.
+        if self.is_being_measured(node) {
+            return;
+        }
+        let load = took.saturating_sub(self.distance_to(node));
+        self.env.background.observe(now, load);
         self.report_throttle_change();
     }
 
@@ -508,10 +523,10 @@ impl Cx<'_> {
         self.report_throttle_change();
     }
 
-    /// Records that `node` has not replied to a foreground request that was sent at `sent_at`. A suspected
-    /// node is down rather than busy, so it is no reason to throttle background work.
+    /// Records that `node` has not replied to a foreground request that was sent at `sent_at`. A node that is
+    /// down or distant is no reason to throttle background work.
     pub fn foreground_silence(&mut self, node: NodeId, sent_at: Instant) {
-        if !self.env.liveness.is_suspected(node) {
+        if self.replies_in_time(node) {
             self.foreground_failure(sent_at);
         }
     }
@@ -526,8 +541,13 @@ impl Cx<'_> {
 
     /// Reserves the budget for the step after `last`, of at least one and at most `most` records. The step
     /// may start now or later.
-    pub fn background_step(&mut self, most: u32, last: &mut Option<LastStep>) -> Admission {
-        let admission = self.env.background.admit_step(self.now.monotonic, most, last);
+    pub fn background_step(
+        &mut self,
+        most: u32,
+        distance: Duration,
+        last: &mut Option<LastStep>,
+    ) -> Admission {
+        let admission = self.env.background.admit_step(self.now.monotonic, most, distance, last);
         self.report_throttle_change();
         admission
     }
@@ -536,6 +556,29 @@ impl Cx<'_> {
     pub fn background_done(&mut self, records: usize) {
         self.env.background.charge(self.now.monotonic, u32::try_from(records).unwrap_or(u32::MAX));
         self.report_throttle_change();
+    }
+
+    /// Returns when the next step of expiry or reaping may start.
+    pub fn cleanup_start(&mut self) -> Instant {
+        if self.env.background.has_cleanup_credit() { self.time() } else { self.background(1) }
+    }
+
+    /// Charges for `records` of expiry or reaping.
+    pub fn cleanup_done(&mut self, records: usize) {
+        let unpaid = self.env.background.spend_cleanup_credit(records);
+        self.background_done(unpaid);
+    }
+
+    /// Returns how many more updates expiry or reaping may give to the store, beside those that are `running`.
+    pub fn room_for_cleanup(&self, running: usize) -> usize {
+        let updates = &self.env.pending_storage.updates;
+        // A busy store has no room, but must not take deletes faster than it reaps them.
+        let share = if self.env.background.has_cleanup_credit() {
+            updates.capacity_for_background().max(1)
+        } else {
+            1
+        };
+        updates.room_for_background().max(share.saturating_sub(running))
     }
 
     /// Charges the budget for the size of a record, which was not known at its reservation.
@@ -571,6 +614,7 @@ impl Cx<'_> {
 
     /// Records that `node` has not replied to a request. After too many of these, `node` is suspected.
     pub fn record_missed_reply(&mut self, node: NodeId, sent_at: Instant) {
+        self.watch(node, self.time().since(sent_at));
         let suspect_after = self.env.config.suspect_after;
         let patience = self.patience_with(node);
         if self.env.liveness.missed(node, sent_at..self.time(), suspect_after, patience) {

@@ -37,6 +37,9 @@ pub(crate) enum Timer {
     /// Client requests that are waiting for clock readings may be served.
     Clocks,
     CopyCheck(OpId),
+    Reports,
+    ReapDue,
+    Exchange(OpId),
 }
 
 impl Timer {

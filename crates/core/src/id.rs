@@ -56,3 +56,19 @@ pub struct CallId(pub u64);
 /// the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u128);
+
+impl RequestId {
+    /// The first 40 bits of anonymous IDs. A reserved range, unlike a flag, survives the messages and recordings
+    /// of all releases.
+    const ANONYMOUS: u128 = 0xa7_0a70_a70a;
+
+    /// Returns the ID of a request whose client sent none, and so cannot retry it. Uses the low 88 bits of `unique`.
+    pub fn anonymous(unique: u128) -> Self {
+        Self(Self::ANONYMOUS << 88 | unique & ((1 << 88) - 1))
+    }
+
+    /// Returns whether this ID was made by [`anonymous`](Self::anonymous).
+    pub fn is_anonymous(self) -> bool {
+        self.0 >> 88 == Self::ANONYMOUS
+    }
+}

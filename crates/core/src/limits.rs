@@ -14,9 +14,9 @@ pub struct Limits {
     pub retries_max: usize,
     /// The maximum number of deferred removes in one value.
     pub deferred_max: usize,
-    /// Whether counters keep request IDs beyond `names_max`, as requested by
+    /// How many request IDs a count keeps instead of `names_max`, as requested by
     /// [`Update::KeepingNames`](crate::internal::Update::KeepingNames).
-    pub(crate) keeps_names: bool,
+    pub(crate) kept_names: Option<usize>,
 }
 
 impl Limits {
@@ -25,7 +25,7 @@ impl Limits {
         names_max: REQUESTS_MAX,
         retries_max: usize::MAX,
         deferred_max: DEFERRED_MAX,
-        keeps_names: false,
+        kept_names: None,
     };
 }
 

@@ -98,8 +98,12 @@ impl Cx<'_> {
     /// Returns whether this node may cause one piece of [extra work](Work::Extra), and charges the budget for
     /// it.
     pub fn try_spend_retry_budget(&mut self) -> bool {
-        let is_busy = self.time() < self.env.retry_budget.busy_until || self.has_backlog();
-        !is_busy || self.env.retry_budget.spend()
+        !self.is_busy() || self.env.retry_budget.spend()
+    }
+
+    /// Returns whether this node has a backlog, or a peer has just rejected work.
+    pub fn is_busy(&self) -> bool {
+        self.time() < self.env.retry_budget.busy_until || self.has_backlog()
     }
 
     /// Returns whether a request may try another node because `node` is late. If `node` is completely silent,

@@ -11,7 +11,7 @@ pub(crate) enum Requester {
     Forwards,
     /// The delivery of hints to this home.
     Hints(NodeId),
-    Exchanges,
+    Exchange(OpId),
     Handoff,
     Rebuilder,
     Rescue,
@@ -60,7 +60,7 @@ impl PeerRequests {
             Some(Requester::Gets) => Purpose::Get,
             Some(Requester::Puts | Requester::Forwards) => Purpose::Put,
             Some(Requester::Hints(_)) => Purpose::HintDelivery,
-            Some(Requester::Exchanges | Requester::Rebuilder) => Purpose::AntiEntropy,
+            Some(Requester::Exchange(_) | Requester::Rebuilder) => Purpose::AntiEntropy,
             Some(Requester::Handoff | Requester::Rescue) => Purpose::Handoff,
             None => Purpose::ReadRepair,
         }

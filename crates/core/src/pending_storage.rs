@@ -59,6 +59,8 @@ pub(crate) enum Waiter {
     HandoffDrop,
     /// Hint delivery replaces a hint for `home` with hints for the new homes of the key.
     HintRedirect { home: NodeId },
+    /// The deletion of a delivered hint whose record has changed.
+    HintRelease { home: NodeId },
     /// A rescue reads a page of records or hints.
     RescueScan,
     /// Reaping reads a page of tombstones.
@@ -108,6 +110,7 @@ pub(crate) struct PendingStorage {
 /// An update that the store has not applied yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct WaitingUpdate {
+    hinted_homes: Vec<NodeId>,
     key: Key,
     charge: Charge,
 }
@@ -137,7 +140,7 @@ impl PendingStorage {
                 Update::Merge { siblings, .. } => self.values.add_state(siblings),
                 _ => self.values.add_bytes(update.value_bytes()),
             };
-            WaitingUpdate { key: key.clone(), charge }
+            WaitingUpdate { key: key.clone(), charge, hinted_homes: update.hinted_homes().to_vec() }
         });
         self.updates_waiting += usize::from(update.is_some());
         self.updates_issued += u64::from(update.is_some());
@@ -199,6 +202,15 @@ impl PendingStorage {
     /// Returns the keys of all updates that reads may not see yet.
     pub fn keys_waiting(&self) -> impl Iterator<Item = &Key> {
         self.waiting.values().filter_map(|(_, update)| update.as_ref().map(|update| &update.key))
+    }
+
+    /// Returns the keys of the waiting updates that store a hint for `home`.
+    pub fn keys_gaining_hints(&self, home: NodeId) -> impl Iterator<Item = &Key> {
+        self.waiting
+            .values()
+            .filter_map(|(_, update)| update.as_ref())
+            .filter(move |update| update.hinted_homes.contains(&home))
+            .map(|update| &update.key)
     }
 
     pub fn last_ticket(&self) -> Ticket {

@@ -15,6 +15,7 @@ pub(crate) mod reap;
 mod rebuild;
 pub(crate) mod recent_writes;
 pub(crate) mod record;
+mod renewed_hints;
 mod serve;
 #[cfg(test)]
 pub(crate) mod test_node;
@@ -33,3 +34,5 @@ pub(crate) use rebuild::RecordRebuilder;
 pub(crate) use record::identity;
 pub use record::{LastHintAction, UpdateError, Write, WriteContent};
 pub(crate) use serve::ReplicaServer;
+
+pub(crate) use renewed_hints::RenewedHints;

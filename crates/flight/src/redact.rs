@@ -91,7 +91,7 @@ fn redact_update(update: &mut Update) {
             redact_content(&mut redacted.value);
             *write = Arc::new(redacted);
         }
-        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) => {
+        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) => {
             redact_update(coordinate);
         }
         Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => redact_siblings(siblings),

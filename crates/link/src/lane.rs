@@ -39,7 +39,7 @@ pub fn kind_of(message: &Message) -> &'static str {
         Message::Replica(ReplicaMessage::Confirm { .. }) => "handoff",
         Message::Replica(_) | Message::Dots(_) => "replica",
         Message::Forward(_) => "forward",
-        Message::Liveness(_) | Message::Lease(_) | Message::Link(_) => "liveness",
+        Message::Liveness(_) | Message::Report(_) | Message::Link(_) => "liveness",
         Message::AntiEntropy(_) => "anti_entropy",
         Message::Membership(_) => "gossip",
         Message::Reap(_) => "reap",
@@ -88,7 +88,7 @@ pub(crate) struct Lane(u8);
 
 impl Lane {
     pub const COUNT: usize = 16;
-    /// The only lane whose messages bypass chunking and the window.
+    /// The only lane whose messages bypass chunking.
     pub const SMALL: Self = Self(0);
     const BACKGROUND: u8 = 8;
     /// Deltas of a set have to wait for its full value, so they get separate lanes and do not wait for plain

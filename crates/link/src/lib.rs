@@ -7,8 +7,8 @@
 //!
 //! - **Small messages go first.** Large and background messages are split into chunks and share the remaining
 //!   bandwidth.
-//! - **Chunks queue here, not in the network.** The receiver acknowledges them, and the sender limits the
-//!   number in flight to keep the round-trip time short.
+//! - **Chunks queue here, not in the socket.** The driver keeps its [send buffer](UNSENT_BYTES_MAX) short, and
+//!   congestion control is left to TCP.
 //! - **Slow is not dead.** A connection is closed only if nothing is acknowledged within a timeout that grows
 //!   with the observed round-trip time. While large messages are in transit, the link tells both nodes' cores
 //!   which requests are waiting for them.
@@ -34,12 +34,18 @@ pub use self::sender::{
 };
 
 /// The protocol versions that this release supports. The handshake negotiates one per connection.
-pub const VERSIONS: RangeInclusive<u32> = 1..=CHUNKS_VERSION;
+pub const VERSIONS: RangeInclusive<u32> = 1..=SHARED_IDS_VERSION;
 /// The first version in which a message with large sets or maps can be sent as a
 /// [delta](cartwheel_wire::DeltaWriter).
 pub const DELTAS_VERSION: u32 = 2;
 /// The first version with chunks, acknowledgements and reports.
 pub const CHUNKS_VERSION: u32 = 3;
+
+/// The first version in which the request IDs of a counter are sent as a delta.
+pub const SHARED_IDS_VERSION: u32 = 4;
+
+/// The unsent bytes at which the socket must block the driver, because small messages cannot overtake them.
+pub const UNSENT_BYTES_MAX: u32 = 16 << 10;
 
 /// The interval between reports that large messages are in transit. Must be well below the core's
 /// `replica_timeout`.
@@ -53,7 +59,7 @@ pub struct Limits {
     pub messages_max: usize,
     /// The maximum total size of the queued values, excluding the largest message.
     pub bytes_max: u64,
-    /// The size above which a message is split into chunks. Also the minimum size of the window.
+    /// The size above which a message is split into chunks.
     pub small_bytes_max: u64,
     /// The memory limit for delta bases. Must not exceed the default.
     pub bases_bytes_max: u64,

@@ -43,6 +43,8 @@ pub struct Received {
     pub message: Result<Message, DecodeError>,
     /// The regular encoding of the message, or `None` if it arrived as a delta.
     pub encoding: Option<Bytes>,
+    /// The size of the message as it arrived, without framing.
+    pub bytes: usize,
     /// The priority at the sender, for
     /// [`Sender::on_background_request`](crate::Sender::on_background_request).
     pub priority: Priority,
@@ -137,9 +139,10 @@ impl Receiver {
 
     fn decode(&mut self, bytes: Bytes, priority: Priority) -> Result<Received, LinkError> {
         let encoding = (!is_delta(&bytes)).then(|| bytes.clone());
+        let len = bytes.len();
         match self.deltas.decode_message(bytes) {
             Err(error @ DecodeError::NoBase) => Err(LinkError::NoBase(error)),
-            message => Ok(Received { message, encoding, priority }),
+            message => Ok(Received { message, encoding, bytes: len, priority }),
         }
     }
 }

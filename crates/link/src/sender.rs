@@ -1,8 +1,8 @@
 //! The sending end of a link, which decides what to send and when to connect.
 
+mod in_flight;
 mod queue;
 mod stream;
-mod window;
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -243,7 +243,7 @@ impl Sender {
 
     /// Returns whether [`transmit`](Self::transmit) has work.
     pub fn can_transmit(&self) -> bool {
-        matches!(&self.connection, Connection::Open { stream, .. } if stream.can_transmit(&self.queue))
+        self.is_connected() && self.queued() > 0
     }
 
     /// Appends the next bytes to send to `out`, and calls `on_sent` for each message that they complete. The
@@ -271,8 +271,8 @@ impl Sender {
         let Connection::Open { stream, heard_at } = &mut self.connection else {
             return Ok(());
         };
-        let window = stream.window.as_mut().ok_or(FrameError::Kind(Kind::Ack as u8))?;
-        let round_trip = window.on_ack(now, count)?;
+        let in_flight = stream.in_flight.as_mut().ok_or(FrameError::Kind(Kind::Ack as u8))?;
+        let round_trip = in_flight.on_ack(now, count)?;
         *heard_at = now;
         self.note_round_trip(now, round_trip);
         self.report_round_trip(now);
@@ -290,7 +290,7 @@ impl Sender {
     /// is outstanding.
     pub fn stalls_at(&self) -> Option<Instant> {
         let Connection::Open { stream, heard_at } = &self.connection else { return None };
-        let since = stream.window.as_ref()?.oldest_unacknowledged()?.max(*heard_at);
+        let since = stream.in_flight.as_ref()?.oldest_unacknowledged()?.max(*heard_at);
         Some(since + self.silence_max(since))
     }
 
@@ -313,7 +313,8 @@ impl Sender {
     /// without acknowledgements, suspicion is the only sign of a stall, unless a large message is in transit.
     pub fn is_stalled_if_suspected(&self, now: Instant) -> bool {
         let Connection::Open { stream, .. } = &self.connection else { return false };
-        stream.window.is_none() && stream.unreported_since.is_none_or(|start| now.since(start) >= SILENCE_MIN)
+        stream.in_flight.is_none()
+            && stream.unreported_since.is_none_or(|start| now.since(start) >= SILENCE_MIN)
     }
 
     fn recent_round_trip(&self, now: Instant) -> Duration {

@@ -143,7 +143,7 @@ impl<'a> Simulator<'a> {
             rest: RestPhase::default(),
             oracle: Oracle::new(scenario),
             checkpoints: Checkpoints::default(),
-            meter: Meter::default(),
+            meter: Meter::new(scenario),
             audience: Audience::new(observers, scenario, &nodes, &clients),
             nodes,
             clients,
@@ -217,7 +217,9 @@ impl<'a> Simulator<'a> {
             return self.agenda.schedule_at(until, event);
         }
         match event {
-            Event::Deliver { from, to, traffic, message } => self.deliver((from, to), traffic, message),
+            Event::Deliver { from, to, traffic, delta_bytes, message } => {
+                self.deliver((from, to), traffic, delta_bytes, message);
+            }
             Event::Link { from, to } => self.on_link_event((from, to)),
             Event::Storage { node, start, request } => self.on_storage(node, start, request),
             Event::Synced { node, start } => self.on_synced(node, start),

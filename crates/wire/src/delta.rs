@@ -2,6 +2,7 @@
 //! from values that the reader already has. A reader gets exactly what the writer had, or an error.
 
 mod record;
+mod request_ids;
 mod stream;
 
 use std::sync::Arc;
@@ -30,8 +31,15 @@ pub fn has_large_value(state: &Siblings) -> bool {
 }
 
 fn large_values(state: &Siblings) -> impl Iterator<Item = (Dot, &Arc<DataType>)> {
-    state.versions().iter().filter_map(|version| match &version.value {
-        Value::DataType(value) if value.is_large() => Some((version.dot, value)),
+    values(state, DataType::is_large)
+}
+
+/// Decides which values are encoded as deltas.
+type Selector = fn(&DataType) -> bool;
+
+fn values(state: &Siblings, is_selected: Selector) -> impl Iterator<Item = (Dot, &Arc<DataType>)> {
+    state.versions().iter().filter_map(move |version| match &version.value {
+        Value::DataType(value) if is_selected(value) => Some((version.dot, value)),
         _ => None,
     })
 }
@@ -44,9 +52,10 @@ fn with_values(state: &Siblings, value_of: impl Fn(&Version) -> Option<Value>) -
     Siblings::from_versions(state.versions().iter().map(replace).collect())
 }
 
-fn without_large_values(state: &Siblings) -> Siblings {
-    let is_large = |value: &Value| matches!(value, Value::DataType(value) if value.is_large());
-    with_values(state, |version| is_large(&version.value).then_some(Value::Tombstone))
+fn without_values(state: &Siblings, is_selected: Selector) -> Siblings {
+    with_values(state, |version| {
+        matches!(&version.value, Value::DataType(value) if is_selected(value)).then_some(Value::Tombstone)
+    })
 }
 
 fn with_large_values(state: &Siblings, values: &[(Dot, Arc<DataType>)]) -> Siblings {
@@ -70,6 +79,9 @@ fn decode_value<'a>(
     let dot = required("large_value.dot", value.dot)?;
     let value = match choice("large_value.form", value.form)? {
         large_value::Form::Whole(whole) => whole.try_into()?,
+        large_value::Form::SharedIds(encoded) => {
+            request_ids::decode(encoded, bases.into_iter().next().ok_or(DecodeError::NoBase)?)?
+        }
         large_value::Form::Difference(difference) => {
             let difference = Difference::try_from(difference)?;
             let value = bases.into_iter().find_map(|base| base.with_difference(&difference));

@@ -128,7 +128,7 @@ impl Node for SimulatedNode {
 
     fn new_request_id(&self) -> RequestId {
         self.last_id.update(|id| id + 1);
-        RequestId(self.last_id.get())
+        RequestId::anonymous(self.last_id.get())
     }
 
     async fn execute(&self, step: Step) -> Result<Reply, Failure> {

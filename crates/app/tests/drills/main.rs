@@ -1,5 +1,6 @@
 //! Drills: the shipped settings and client, steady traffic, and one ordinary event (`docs/design/drills.md`).
 
+mod costs;
 mod plan;
 mod traffic;
 

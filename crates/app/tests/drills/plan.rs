@@ -7,9 +7,9 @@ pub const CLIENTS: u32 = 10;
 pub struct Layout {
     pub name: &'static str,
     /// The number of nodes in each site.
-    sites: &'static [u64],
+    pub sites: &'static [u64],
     /// The latency between two sites, in one direction.
-    distance_ms: u64,
+    pub distance_ms: u64,
 }
 
 pub const LAYOUTS: [Layout; 4] = [

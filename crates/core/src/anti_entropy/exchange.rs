@@ -28,6 +28,7 @@ use alloc::vec::Vec;
 use super::schedule::{Purpose, Schedule};
 use super::tree::{Leaf, TreeHash, TreeNode};
 use crate::background::{Admission, LastStep, RejectionPause};
+use crate::coordinator::reports::NOTABLE_DELAY;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
@@ -58,14 +59,19 @@ const KEYS_PER_LIST: usize = 1_024;
 /// How many times the repair timeout may double. With the default timeout, that allows about ten minutes.
 const DOUBLINGS_MAX: u32 = 7;
 
-/// The exchanges that this node leads, one at a time.
+/// The maximum number of fetches from distant peers at a time.
+const FETCHES_MAX: usize = 16;
+
+/// The exchanges that this node leads. They run one at a time, unless they are fetches that mostly wait for
+/// distant peers.
 #[derive(Debug, Default)]
 pub(crate) struct Exchanges {
     pub schedule: Schedule,
-    running: Option<Exchange>,
+    running: BTreeMap<OpId, Exchange>,
+    /// When the next exchange starts.
     timer: Option<Instant>,
     pause: RejectionPause,
-    /// The number of keys in the last repair step, and the total size of their values.
+    /// The [`Exchange::last_repair`] of the last exchange.
     last_repair: (usize, u64),
     /// The number of consecutive exchanges, per partition and peer, whose repair step timed out without
     /// progress. The records may be large and the link slow, so each one doubles the timeout of the next.
@@ -78,7 +84,10 @@ pub(crate) struct Exchanges {
 
 #[derive(Debug)]
 struct Exchange {
-    op: OpId,
+    timer: Option<Instant>,
+    asked_at: Instant,
+    /// The number of keys in the last repair step, and the total size of their values.
+    last_repair: (usize, u64),
     peer: NodeId,
     partition: Partition,
     purpose: Purpose,
@@ -141,10 +150,38 @@ impl Repairs {
     }
 }
 
+impl Exchange {
+    /// Returns the batch size for the next repair step, assuming values as large as in the last one.
+    fn repairs_max(&self) -> usize {
+        let (keys, bytes) = self.last_repair;
+        let keys_that_fit = keys as u64 * REPAIR_BYTES / bytes.max(1);
+        usize::try_from(keys_that_fit).unwrap_or(usize::MAX).clamp(1, REPAIRS_PER_STEP)
+    }
+
+    fn check_invariants(&self, op: OpId, node: &Inspection) {
+        assert!(self.peer != node.env.config.node, "a node runs an exchange with itself");
+        assert!(self.nodes_sent.len() <= NODES_PER_STEP, "an exchange compares too many hashes at once");
+        assert!(self.repairs.reads.len() <= REPAIRS_PER_STEP, "an exchange repairs too many keys at once");
+        if !node.has_timer(self.timer, Timer::Exchange(op)) {
+            let is_own = |waiter: &Waiter| match waiter {
+                Waiter::ExchangeHashes { op: own } | Waiter::ExchangeKeys { op: own, .. } => *own == op,
+                _ => false,
+            };
+            assert!(node.may_await_store(is_own), "an exchange has neither a timer nor a storage request");
+        }
+        if self.repairs.merges_in_flight > 0 {
+            assert!(
+                node.may_await_store(|waiter| *waiter == Waiter::ExchangeMerge { op }),
+                "an exchange waits for a merge that is not running"
+            );
+        }
+    }
+}
+
 impl Exchanges {
-    /// Abandons the current exchange and rebuilds the schedule for the new ring.
+    /// Abandons the running exchanges and rebuilds the schedule for the new ring.
     pub fn on_ring_changed(&mut self, cx: &mut Cx) {
-        self.stop(cx);
+        self.stop_all(cx);
         self.schedule.on_ring_changed(cx);
         self.schedule_next(cx);
     }
@@ -155,47 +192,80 @@ impl Exchanges {
     }
 
     pub fn recover_partitions(&mut self, cx: &mut Cx, partitions: Vec<Partition>) {
+        // What a running exchange has already compared may be lost now.
+        self.stop_all(cx);
         self.schedule.recover(cx, partitions);
         self.schedule_next(cx);
     }
 
     pub fn is_idle(&self) -> bool {
-        self.running.is_none() && self.schedule.fetches() == 0
+        self.running.is_empty() && self.schedule.fetches() == 0
     }
 
     pub fn is_running(&self, key: &Key) -> bool {
-        self.running.as_ref().is_some_and(|exchange| {
+        self.running.values().any(|exchange| {
             let Repairs { reads, writes, local_reads, .. } = &exchange.repairs;
             local_reads.contains(key) || reads.values().chain(writes.values()).any(|busy| busy == key)
         })
     }
 
-    /// Starts the next exchange, or resumes a throttled one. An exchange that is still waiting for a reply
-    /// has timed out and is abandoned. The timeout does not make the peer a suspect, because a live peer also
-    /// stays silent if its store cannot answer.
-    pub fn on_timer(&mut self, cx: &mut Cx) {
-        self.timer = None;
-        if let Some((step, batch)) = self.running.as_mut().and_then(|exchange| exchange.throttled.take()) {
-            return self.run_step(cx, step, batch);
+    /// Resumes a throttled exchange. One that is still waiting for a reply has timed out and is abandoned. That
+    /// does not make the peer a suspect, because a live peer also stays silent if its store cannot answer.
+    pub fn on_exchange_timer(&mut self, cx: &mut Cx, op: OpId) {
+        let Some(exchange) = self.running.get_mut(&op) else { return };
+        exchange.timer = None;
+        if let Some((step, batch)) = exchange.throttled.take() {
+            return self.run_step(cx, op, step, batch);
         }
-        if let Some(exchange) = &mut self.running
-            && exchange.extensions > 0
-            && !cx.env.is_unavailable(exchange.peer)
-        {
-            exchange.extensions -= 1;
-            return self.await_peer(cx);
-        }
-        if let Some(Exchange { partition, peer, repairs, .. }) = self.stop(cx) {
+        if !cx.env.is_unavailable(exchange.peer) {
+            if exchange.extensions > 0 {
+                exchange.extensions -= 1;
+                return self.await_peer(cx, op);
+            }
+            let repairs = &exchange.repairs;
             let unfinished = repairs.reads.len() + repairs.writes.len() + repairs.merges_in_flight;
-            if unfinished >= self.last_repair.0.max(1) && !cx.env.is_unavailable(peer) {
-                let timeouts = self.slow_repairs.entry((partition, peer)).or_default();
+            if unfinished >= exchange.last_repair.0.max(1) {
+                let timeouts = self.slow_repairs.entry((exchange.partition, exchange.peer)).or_default();
                 *timeouts = DOUBLINGS_MAX.min(*timeouts + 1);
             }
-            return self.schedule_next(cx);
         }
-        let Some((partition, peer, purpose)) = self.schedule.next(cx) else { return self.schedule_next(cx) };
-        self.running = Some(Exchange {
-            op: cx.next_op(),
+        self.abandon(cx, op);
+    }
+
+    /// Starts the next exchange, if there is room for one.
+    pub fn on_timer(&mut self, cx: &mut Cx) {
+        self.timer = None;
+        if !self.running.is_empty() {
+            return self.start_more_fetches(cx);
+        }
+        match self.schedule.next(cx) {
+            Some(next) => self.start(cx, next),
+            None => self.schedule_next(cx),
+        }
+    }
+
+    /// Starts fetches until together they keep this node about as busy as one from a nearby peer would.
+    fn start_more_fetches(&mut self, cx: &mut Cx) {
+        loop {
+            let nearest =
+                self.running.values().map(|exchange| cx.distance_to(exchange.peer)).min().unwrap_or_default();
+            let count = self.running.len();
+            if count >= FETCHES_MAX || nearest < NOTABLE_DELAY / 2 * (count as u32 + 1) {
+                return;
+            }
+            // Two fetches of one partition would transfer its keys twice.
+            let is_free = |partition| self.running.values().all(|exchange| exchange.partition != partition);
+            let Some(next) = self.schedule.next_fetch(cx, is_free) else { return };
+            self.start(cx, next);
+        }
+    }
+
+    fn start(&mut self, cx: &mut Cx, (partition, peer, purpose): (Partition, NodeId, Purpose)) {
+        let op = cx.next_op();
+        let exchange = Exchange {
+            timer: None,
+            asked_at: cx.time(),
+            last_repair: self.last_repair,
             peer,
             partition,
             purpose,
@@ -211,28 +281,33 @@ impl Exchanges {
             throttled: None,
             last_step: None,
             extensions: 0,
-        });
-        self.start_step(cx, Step::Compare);
+        };
+        self.running.insert(op, exchange);
+        self.start_step(cx, op, Step::Compare);
     }
 
     /// Sends the store's hashes to the peer, asking which of them differ.
     pub fn on_hashes(&mut self, cx: &mut Cx, op: OpId, result: Result<Vec<TreeHash>, StorageError>) {
-        let Some(exchange) = self.exchange(op) else { return };
-        let Ok(hashes) = result else { return self.abandon(cx) };
+        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Ok(hashes) = result else { return self.abandon(cx, op) };
         let partition = exchange.partition;
         let nodes = exchange.nodes_sent.iter().copied().zip(hashes).collect();
-        self.send_question(cx, |op| AntiEntropyMessage::Compare { op, partition, nodes });
+        self.send_question(cx, op, |op| AntiEntropyMessage::Compare { op, partition, nodes });
     }
 
-    pub fn on_differ(&mut self, cx: &mut Cx, from: NodeId, op: OpId, nodes: &[TreeNode]) {
-        let Some(exchange) = self.take_answered(from, op) else { return };
+    pub fn on_differ(&mut self, cx: &mut Cx, from: NodeId, question: OpId, nodes: &[TreeNode]) {
+        let Some((op, exchange)) = self.take_answered(from, question) else { return };
+        if exchange.purpose != Purpose::Compare {
+            cx.watch(from, cx.time().since(exchange.asked_at));
+        }
         let compared = core::mem::take(&mut exchange.nodes_sent);
         for node in nodes.iter().filter(|node| compared.contains(node)) {
             exchange.leaves_left.extend(node.leaf());
             exchange.nodes_left.extend(node.children());
         }
         let step = if exchange.nodes_left.is_empty() { Step::List } else { Step::Compare };
-        self.start_step(cx, step);
+        self.start_step(cx, op, step);
+        self.start_more_fetches(cx);
     }
 
     /// Sends the store's keys in `leaves` to the peer, asking which of them differ.
@@ -243,17 +318,17 @@ impl Exchanges {
         leaves: Vec<Leaf>,
         result: Result<Vec<(Key, Digest)>, StorageError>,
     ) {
-        let Some(exchange) = self.exchange(op) else { return };
-        let Ok(keys) = result else { return self.abandon(cx) };
+        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Ok(keys) = result else { return self.abandon(cx, op) };
         exchange.last_list = (leaves.len(), keys.len());
         cx.background_done(keys.len());
         let partition = exchange.partition;
-        self.send_question(cx, |op| AntiEntropyMessage::Keys { op, partition, leaves, keys });
+        self.send_question(cx, op, |op| AntiEntropyMessage::Keys { op, partition, leaves, keys });
     }
 
-    pub fn on_keys_differ(&mut self, cx: &mut Cx, from: NodeId, op: OpId, keys: Vec<Key>) {
+    pub fn on_keys_differ(&mut self, cx: &mut Cx, from: NodeId, question: OpId, keys: Vec<Key>) {
         let ring = cx.env.cluster.ring.clone();
-        let Some(exchange) = self.take_answered(from, op) else { return };
+        let Some((op, exchange)) = self.take_answered(from, question) else { return };
         // Each of the peer's keys in these leaves either differs or is also one of ours.
         let (leaves, own_keys) = exchange.last_list;
         let keys_max = (own_keys + keys.len()).max(1);
@@ -261,33 +336,32 @@ impl Exchanges {
         let partition = exchange.partition;
         let in_partition = keys.into_iter().filter(|key| ring.partition(key.token()) == partition);
         exchange.repairs.keys_left.extend(in_partition);
-        self.continue_if_repaired(cx);
+        self.continue_if_repaired(cx, op);
     }
 
     /// Repairs the next `batch` keys, reading each one both locally (to send it to the peer) and from the
     /// peer.
-    fn repair(&mut self, cx: &mut Cx, batch: usize) {
-        let Some(exchange) = &mut self.running else { return };
-        let op = exchange.op;
+    fn repair(&mut self, cx: &mut Cx, op: OpId, batch: usize) {
+        let Some(exchange) = self.running.get_mut(&op) else { return };
         let peer = exchange.peer;
         let batch = batch.min(exchange.repairs.keys_left.len());
-        self.last_repair = (batch, 0);
+        exchange.last_repair = (batch, 0);
         exchange.extensions = (1 << self.slow_repairs.get(&(exchange.partition, peer)).unwrap_or(&0)) - 1;
         for key in exchange.repairs.keys_left.drain(..batch) {
             self.keys_repaired += 1;
             cx.event(Event::AntiEntropyRepair { key: key.clone(), peer });
-            let read = cx.next_request(Requester::Exchanges);
+            let read = cx.next_request(Requester::Exchange(op));
             exchange.repairs.reads.insert(read, key.clone());
             exchange.repairs.local_reads.insert(key.clone());
             cx.send(peer, Message::Replica(ReplicaMessage::Read { op: read, key: key.clone() }));
             cx.storage(StorageOp::Read { key: key.clone() }, Waiter::ExchangeRead { op, key });
         }
-        self.await_peer(cx);
+        self.await_peer(cx, op);
     }
 
     /// Sends the peer this node's state of a key that differs.
     pub fn on_local_read(&mut self, cx: &mut Cx, op: OpId, key: Key, result: Result<Siblings, StorageError>) {
-        let Some(exchange) = self.exchange(op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else { return };
         exchange.repairs.local_reads.remove(&key);
         if let Ok(siblings) = result
             && !siblings.is_empty()
@@ -295,100 +369,105 @@ impl Exchanges {
         {
             let bytes = siblings.value_bytes();
             cx.background_bytes(bytes);
-            let write = cx.next_request(Requester::Exchanges);
+            let write = cx.next_request(Requester::Exchange(op));
             exchange.repairs.writes.insert(write, key.clone());
             cx.send_repair(exchange.peer, write, key, siblings);
-            self.last_repair.1 += bytes;
+            exchange.last_repair.1 += bytes;
         }
-        self.continue_if_repaired(cx);
+        self.continue_if_repaired(cx, op);
     }
 
     /// Merges the peer's state of a key that differs into this node's store.
-    pub fn on_read_reply(&mut self, cx: &mut Cx, op: OpId, result: Result<Siblings, ReplicaError>) {
-        let Some(exchange) = &mut self.running else { return };
-        let Some(key) = exchange.repairs.reads.remove(&op) else { return };
+    pub fn on_read_reply(
+        &mut self,
+        cx: &mut Cx,
+        op: OpId,
+        read: OpId,
+        result: Result<Siblings, ReplicaError>,
+    ) {
+        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let Some(key) = exchange.repairs.reads.remove(&read) else { return };
         match result {
             Ok(siblings) if siblings.is_empty() => {}
             Ok(siblings) => {
                 exchange.repairs.merges_in_flight += 1;
-                self.last_repair.1 += siblings.value_bytes();
-                cx.merge(key, siblings, None, Waiter::ExchangeMerge { op: exchange.op });
+                exchange.last_repair.1 += siblings.value_bytes();
+                cx.merge(key, siblings, None, Waiter::ExchangeMerge { op });
             }
             // The peer is recovering too. This must not make the exchange incomplete, or two homes that lost
             // their disks would wait for each other.
             Err(ReplicaError::Recovering) => {}
             Err(_) => exchange.is_incomplete = true,
         }
-        self.await_peer(cx);
-        self.continue_if_repaired(cx);
+        self.await_peer(cx, op);
+        self.continue_if_repaired(cx, op);
     }
 
     /// Records that the store has durably merged a state from the peer, or has failed to do so.
     pub fn on_merged(&mut self, cx: &mut Cx, op: OpId, result: Result<(), StorageError>) {
-        let Some(exchange) = self.exchange(op) else { return };
+        let Some(exchange) = self.running.get_mut(&op) else { return };
         exchange.repairs.merges_in_flight -= 1;
         exchange.is_incomplete |= result.is_err();
         exchange.repairs.is_step_rejected |= result.is_err() && !exchange.has_awaited_sync;
         let is_fetched_record = exchange.purpose != Purpose::Compare && !exchange.has_awaited_sync;
         self.records_fetched += u64::from(is_fetched_record && result.is_ok());
-        self.continue_if_repaired(cx);
+        self.continue_if_repaired(cx, op);
     }
 
-    pub fn on_write_reply(&mut self, cx: &mut Cx, op: OpId, result: Result<(), ReplicaError>) {
-        if let Some(exchange) = &mut self.running
-            && exchange.repairs.writes.remove(&op).is_some()
+    pub fn on_write_reply(&mut self, cx: &mut Cx, op: OpId, write: OpId, result: Result<(), ReplicaError>) {
+        if let Some(exchange) = self.running.get_mut(&op)
+            && exchange.repairs.writes.remove(&write).is_some()
         {
             exchange.repairs.has_peer_failed |= result == Err(ReplicaError::Storage(StorageError::Failed));
-            self.await_peer(cx);
-            self.continue_if_repaired(cx);
+            self.await_peer(cx, op);
+            self.continue_if_repaired(cx, op);
         }
     }
 
-    pub fn on_in_transit(&mut self, cx: &mut Cx, op: OpId) {
-        let is_question = self.running.as_ref().is_some_and(|exchange| exchange.open_question == Some(op));
-        if is_question || self.awaits_reply(op) {
-            self.await_peer(cx);
+    pub fn on_in_transit(&mut self, cx: &mut Cx, request: OpId) {
+        let mut running = self.running.iter();
+        if let Some((&op, _)) = running.find(|(op, exchange)| {
+            exchange.open_question == Some(request) || self.awaits_reply(**op, request)
+        }) {
+            self.await_peer(cx, op);
         }
     }
 
-    fn exchange(&mut self, op: OpId) -> Option<&mut Exchange> {
-        self.running.as_mut().filter(|exchange| exchange.op == op)
-    }
-
-    /// Returns the current exchange if `question` is its outstanding request to `peer`, and marks the request
-    /// as answered.
-    fn take_answered(&mut self, peer: NodeId, question: OpId) -> Option<&mut Exchange> {
-        let exchange = self.running.as_mut().filter(|exchange| exchange.peer == peer)?;
-        exchange.open_question.take_if(|open| *open == question)?;
-        Some(exchange)
+    /// Returns the exchange whose outstanding request to `peer` is `question`, and marks the request as answered.
+    fn take_answered(&mut self, peer: NodeId, question: OpId) -> Option<(OpId, &mut Exchange)> {
+        let (op, exchange) = self
+            .running
+            .iter_mut()
+            .find(|(_, exchange)| exchange.peer == peer && exchange.open_question == Some(question))?;
+        exchange.open_question = None;
+        Some((*op, exchange))
     }
 
     /// Starts `step` with as many items as the background budget allows, or waits if the budget is exhausted.
     /// Finishes the exchange if nothing is left to do.
-    fn start_step(&mut self, cx: &mut Cx, step: Step) {
-        let repairs_max = self.repairs_max();
-        let Some(exchange) = &mut self.running else { return };
+    fn start_step(&mut self, cx: &mut Cx, op: OpId, step: Step) {
+        let Some(exchange) = self.running.get_mut(&op) else { return };
         let batch_max = match step {
             Step::Compare => 1,
             Step::List => exchange.leaves_per_step.min(exchange.leaves_left.len()),
-            Step::Repair => repairs_max.min(exchange.repairs.keys_left.len()),
+            Step::Repair => exchange.repairs_max().min(exchange.repairs.keys_left.len()),
         };
         if batch_max == 0 {
-            return self.finish(cx);
+            return self.finish(cx, op);
         }
         let batch_max = u32::try_from(batch_max).unwrap_or(u32::MAX);
-        let Admission { records, at } = cx.background_step(batch_max, &mut exchange.last_step);
+        let Admission { records, at } =
+            cx.background_step(batch_max, cx.distance_to(exchange.peer), &mut exchange.last_step);
         let at = at.max(self.pause.until);
         if at <= cx.time() {
-            return self.run_step(cx, step, records as usize);
+            return self.run_step(cx, op, step, records as usize);
         }
         exchange.throttled = Some((step, records as usize));
-        cx.rearm(&mut self.timer, at, Timer::AntiEntropy);
+        cx.rearm(&mut exchange.timer, at, Timer::Exchange(op));
     }
 
-    fn run_step(&mut self, cx: &mut Cx, step: Step, batch: usize) {
-        let Some(exchange) = &mut self.running else { return };
-        let op = exchange.op;
+    fn run_step(&mut self, cx: &mut Cx, op: OpId, step: Step, batch: usize) {
+        let Some(exchange) = self.running.get_mut(&op) else { return };
         let partition = exchange.partition;
         match step {
             Step::Compare => {
@@ -403,39 +482,33 @@ impl Exchanges {
                 let waiter = Waiter::ExchangeKeys { op, leaves: leaves.clone() };
                 cx.storage(StorageOp::LeafKeys { partition, leaves }, waiter);
             }
-            Step::Repair => self.repair(cx, batch),
+            Step::Repair => self.repair(cx, op, batch),
         }
     }
 
-    /// Returns the batch size for the next repair step, assuming values as large as in the last one.
-    fn repairs_max(&self) -> usize {
-        let (keys, bytes) = self.last_repair;
-        let keys_that_fit = keys as u64 * REPAIR_BYTES / bytes.max(1);
-        usize::try_from(keys_that_fit).unwrap_or(usize::MAX).clamp(1, REPAIRS_PER_STEP)
-    }
-
-    fn continue_if_repaired(&mut self, cx: &mut Cx) {
-        let Some(exchange) = &mut self.running else { return };
+    fn continue_if_repaired(&mut self, cx: &mut Cx, op: OpId) {
+        let Some(exchange) = self.running.get_mut(&op) else { return };
         if exchange.repairs.is_idle() && exchange.throttled.is_none() {
             if core::mem::take(&mut exchange.repairs.is_step_rejected) {
-                self.pause.extend(cx.time(), self.last_repair.1);
+                self.pause.extend(cx.time(), exchange.last_repair.1);
             }
             let step = if exchange.repairs.keys_left.is_empty() { Step::List } else { Step::Repair };
-            self.start_step(cx, step);
+            self.start_step(cx, op, step);
         }
     }
 
-    fn send_question(&mut self, cx: &mut Cx, question: impl FnOnce(OpId) -> AntiEntropyMessage) {
-        let Some(exchange) = &mut self.running else { return };
-        let op = cx.next_op();
-        exchange.open_question = Some(op);
+    fn send_question(&mut self, cx: &mut Cx, op: OpId, question: impl FnOnce(OpId) -> AntiEntropyMessage) {
+        let Some(exchange) = self.running.get_mut(&op) else { return };
+        let request = cx.next_op();
+        exchange.open_question = Some(request);
+        exchange.asked_at = cx.time();
         exchange.extensions = 0;
-        cx.send(exchange.peer, Message::AntiEntropy(question(op)));
-        self.await_peer(cx);
+        cx.send(exchange.peer, Message::AntiEntropy(question(request)));
+        self.await_peer(cx, op);
     }
 
-    fn finish(&mut self, cx: &mut Cx) {
-        if let Some(exchange) = &mut self.running {
+    fn finish(&mut self, cx: &mut Cx, op: OpId) {
+        if let Some(exchange) = self.running.get_mut(&op) {
             // A record that compared equal may come from a put that is not yet synced, and could still be
             // lost in a crash.
             if exchange.purpose != Purpose::Compare
@@ -444,11 +517,11 @@ impl Exchanges {
                 && let Some(key) = cx.env.pending_storage.last_updated_key().cloned()
             {
                 exchange.repairs.merges_in_flight += 1;
-                return cx.apply(key, Update::Confirm, Waiter::ExchangeMerge { op: exchange.op });
+                return cx.apply(key, Update::Confirm, Waiter::ExchangeMerge { op });
             }
             self.slow_repairs.remove(&(exchange.partition, exchange.peer));
         }
-        if let Some(exchange) = self.stop(cx)
+        if let Some(exchange) = self.stop(cx, op)
             && exchange.purpose != Purpose::Compare
             && !exchange.is_incomplete
         {
@@ -457,19 +530,32 @@ impl Exchanges {
         self.schedule_next(cx);
     }
 
-    fn abandon(&mut self, cx: &mut Cx) {
-        self.stop(cx);
+    fn abandon(&mut self, cx: &mut Cx, op: OpId) {
+        self.stop(cx, op);
         self.schedule_next(cx);
     }
 
-    fn stop(&mut self, cx: &mut Cx) -> Option<Exchange> {
-        cx.env.peer_requests.end_all(Requester::Exchanges);
-        self.running.take()
+    fn stop(&mut self, cx: &mut Cx, op: OpId) -> Option<Exchange> {
+        cx.env.peer_requests.end_all(Requester::Exchange(op));
+        let exchange = self.running.remove(&op)?;
+        if let Some(at) = exchange.timer {
+            cx.disarm(at, Timer::Exchange(op));
+        }
+        self.last_repair = exchange.last_repair;
+        Some(exchange)
     }
 
-    fn await_peer(&mut self, cx: &mut Cx) {
+    fn stop_all(&mut self, cx: &mut Cx) {
+        while let Some((&op, _)) = self.running.first_key_value() {
+            self.stop(cx, op);
+        }
+    }
+
+    fn await_peer(&mut self, cx: &mut Cx, op: OpId) {
         let at = cx.time() + cx.env.config.request_timeout;
-        cx.rearm(&mut self.timer, at, Timer::AntiEntropy);
+        if let Some(exchange) = self.running.get_mut(&op) {
+            cx.rearm(&mut exchange.timer, at, Timer::Exchange(op));
+        }
     }
 
     fn schedule_next(&mut self, cx: &mut Cx) {
@@ -478,29 +564,15 @@ impl Exchanges {
         }
     }
 
-    pub fn awaits_reply(&self, op: OpId) -> bool {
-        self.running.as_ref().is_some_and(|Exchange { repairs, .. }| {
-            repairs.reads.contains_key(&op) || repairs.writes.contains_key(&op)
+    pub fn awaits_reply(&self, op: OpId, request: OpId) -> bool {
+        self.running.get(&op).is_some_and(|Exchange { repairs, .. }| {
+            repairs.reads.contains_key(&request) || repairs.writes.contains_key(&request)
         })
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        let Some(exchange) = &self.running else { return };
-        assert!(exchange.peer != node.env.config.node, "a node runs an exchange with itself");
-        assert!(exchange.nodes_sent.len() <= NODES_PER_STEP, "an exchange compares too many hashes at once");
-        assert!(
-            exchange.repairs.reads.len() <= REPAIRS_PER_STEP,
-            "an exchange repairs too many keys at once"
-        );
-        if !node.has_timer(self.timer, Timer::AntiEntropy) {
-            let is_own = |waiter: &Waiter| matches!(waiter, Waiter::ExchangeHashes { op } | Waiter::ExchangeKeys { op, .. } if *op == exchange.op);
-            assert!(node.may_await_store(is_own), "an exchange has neither a timer nor a storage request");
-        }
-        if exchange.repairs.merges_in_flight > 0 {
-            assert!(
-                node.may_await_store(|waiter| *waiter == Waiter::ExchangeMerge { op: exchange.op }),
-                "an exchange waits for a merge that is not running"
-            );
+        for (op, exchange) in &self.running {
+            exchange.check_invariants(*op, node);
         }
     }
 }

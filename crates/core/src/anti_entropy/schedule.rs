@@ -22,6 +22,9 @@ pub(crate) enum Purpose {
     Recover,
     /// A one-time fetch of a partition for which this node is a new home.
     Receive,
+    /// Like `Receive`, while some member does not know of the new home yet. It must be repeated afterwards, but
+    /// gives the keys another copy meanwhile.
+    Prefetch,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +42,7 @@ pub(crate) struct Schedule {
     fetches: VecDeque<Fetch>,
     /// The partitions for which this node is a new home, and which are not fully fetched.
     receiving: BTreeSet<Partition>,
+    prefetched: BTreeSet<(Partition, NodeId)>,
     /// The partitions that this node has fully fetched as a new home, but not yet reported to membership.
     pub received: Vec<Partition>,
 }
@@ -68,6 +72,7 @@ impl Schedule {
         self.fetches.clear();
         self.receiving.clear();
         self.received.clear();
+        self.prefetched.clear();
         for (partition, homes) in cluster.missing_partitions(me) {
             self.receiving.insert(partition);
             let others = homes.into_iter().filter(|home| *home != me);
@@ -116,32 +121,45 @@ impl Schedule {
     }
 
     pub fn next(&mut self, cx: &mut Cx) -> Option<(Partition, NodeId, Purpose)> {
-        self.next_fetch(cx).or_else(|| self.next_pair(cx))
+        self.next_fetch(cx, |_| true).or_else(|| self.next_pair(cx))
     }
 
-    fn next_fetch(&mut self, cx: &mut Cx) -> Option<(Partition, NodeId, Purpose)> {
+    pub fn next_fetch(
+        &mut self,
+        cx: &Cx,
+        is_free: impl Fn(Partition) -> bool,
+    ) -> Option<(Partition, NodeId, Purpose)> {
         if !cx.storage_has_room_for_values() {
             return None;
         }
-        let index = self.next_fetch_index(cx)?;
+        let (index, purpose) = self.next_fetch_index(cx, is_free)?;
         let fetch = self.fetches.remove(index)?;
         // The fetch stays queued until it completes, but moves behind the others.
         self.fetches.push_back(fetch);
-        Some((fetch.partition, fetch.peer, fetch.purpose))
+        Some((fetch.partition, fetch.peer, purpose))
     }
 
-    /// Returns the index of the next fetch that can start. A new home must wait until all members are sending
-    /// it their writes. Recovery of a lost disk must not wait for that, because a member running on a stale
-    /// disk does not learn of ring changes until the other members have recovered.
-    fn next_fetch_index(&self, cx: &Cx) -> Option<usize> {
+    /// Returns the index of the next fetch that can start, and its purpose for now. A new home's fetch counts only
+    /// once all members are sending it their writes. Recovery of a lost disk must not wait for that, because a
+    /// member running on a stale disk does not learn of ring changes until the other members have recovered.
+    fn next_fetch_index(&self, cx: &Cx, is_free: impl Fn(Partition) -> bool) -> Option<(usize, Purpose)> {
         if self.fetches.is_empty() {
             return None;
         }
-        let all_know_the_ring = cx.env.cluster.all_have_seen(cx.env.cluster.ring.version());
-        let can_start = |fetch: &Fetch| {
-            (all_know_the_ring || fetch.purpose == Purpose::Recover) && !cx.env.is_unavailable(fetch.peer)
-        };
-        self.fetches.iter().position(can_start)
+        let cluster = &cx.env.cluster;
+        let ring = cluster.ring.version();
+        let all_know_the_ring = cluster.all_have_seen(ring);
+        let mut fetches = self.fetches.iter().enumerate();
+        fetches.find_map(|(index, &Fetch { partition, peer, purpose })| {
+            if cx.env.is_unavailable(peer) || !is_free(partition) {
+                None
+            } else if all_know_the_ring || purpose == Purpose::Recover {
+                Some((index, purpose))
+            } else {
+                (cluster.has_seen(peer, ring) && !self.prefetched.contains(&(partition, peer)))
+                    .then_some((index, Purpose::Prefetch))
+            }
+        })
     }
 
     fn next_pair(&mut self, cx: &mut Cx) -> Option<(Partition, NodeId, Purpose)> {
@@ -153,6 +171,9 @@ impl Schedule {
 
     /// Removes the fetch of `partition` from `peer`, because all differences are now durable on this node.
     pub fn finish_fetch(&mut self, cx: &mut Cx, partition: Partition, peer: NodeId, purpose: Purpose) {
+        if purpose == Purpose::Prefetch {
+            self.prefetched.insert((partition, peer));
+        }
         // Fetching a partition as a new home also recovers it, but not the other way round.
         let is_done = |fetch: &Fetch| {
             (fetch.partition, fetch.peer) == (partition, peer)
@@ -182,7 +203,7 @@ impl Schedule {
         let interval = cx.env.config.anti_entropy_interval;
         if self.pairs.is_empty() && self.fetches.is_empty() {
             None
-        } else if self.next_fetch_index(cx).is_some() {
+        } else if self.next_fetch_index(cx, |_| true).is_some() {
             Some(FETCH_DELAY.min(interval))
         } else {
             Some(interval)

@@ -13,15 +13,23 @@ use crate::time::Instant;
 /// would not help clients.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
+/// A few requests need no long pause. Work runs at half its speed beside a thousand requests a second.
+const PAUSE_PER_REQUEST: Duration = Duration::from_micros(500);
+
 /// The last step of an exchange, or of a pass of handoff or hint delivery.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LastStep {
-    /// When this step asked for admission, which is when the previous one ended.
-    pub admitted: Instant,
+    /// The number of foreground requests up to the end of the previous step.
+    pub requests: u64,
     pub began: Instant,
 }
 
 impl LastStep {
+    /// Returns the time that the foreground requests since the previous step could use. A node has received
+    /// `requests` in all.
+    pub(super) fn demand(self, requests: u64) -> Duration {
+        PAUSE_PER_REQUEST * u32::try_from(requests - self.requests).unwrap_or(u32::MAX)
+    }
     /// Returns the pause after this step, which ends at `now`. Step and pause together take no longer than
     /// `period_max`, unless the step alone does.
     pub(super) fn pause(self, now: Instant, factor: u32, period_max: Duration) -> Duration {
@@ -58,7 +66,7 @@ mod tests {
             let took = Duration::from_micros(took_us.into());
             let factor = u32::from(factor % 5);
             let period_max = Duration::from_millis(period_ms.into());
-            let step = LastStep { admitted: Instant(1), began: Instant(7) };
+            let step = LastStep { requests: 0, began: Instant(7) };
             let pause = step.pause(step.began + took, factor, period_max);
             let is_allowed =
                 pause <= took * factor && pause <= PAUSE_MAX && took + pause <= period_max.max(took);

@@ -139,7 +139,7 @@ frozen_enum! {
     after_opening = |update| from_merge(&update).unwrap_or(update);
     before_freezing = |update| match update {
         internal::Update::Stamp { stamp, valid_from } => to_merge(stamp, valid_from),
-        internal::Update::KeepingNames(change) => *change,
+        internal::Update::KeepingNames(change, _) => *change,
         other => other,
     };
 }

@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Caller, Leases, PutRequest};
+use super::{Caller, PutRequest, Reports};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::deque_map::DequeMap;
@@ -60,7 +60,10 @@ pub(crate) struct CheckedCopy {
 /// Returns whether this node can vouch for its copy of `key`.
 fn can_read(cx: &Cx, key: &Key) -> bool {
     let partition = cx.env.cluster.ring.partition(key.token());
-    cx.storage_has_room() && cx.admits_read(key) && !cx.env.recovering.contains(&partition)
+    cx.storage_has_room()
+        && !cx.storage_is_stalled()
+        && cx.admits_read(key)
+        && !cx.env.recovering.contains(&partition)
 }
 
 impl CopyChecks {
@@ -71,13 +74,13 @@ impl CopyChecks {
         let list = cx.preference_list(key, cx.n());
         let cluster = &cx.env.cluster;
         // The drivers of earlier releases announce every feature, but drop the messages that they do not know.
-        let are_peers_able = cluster.has_feature(Feature::LagReports) && cx.env.leases.has_reports();
-        let has_usual_homes = put.needs.n == cx.n() && cluster.ring.phase().is_none();
+        let are_peers_able = cluster.has_feature(Feature::LagReports) && cx.env.reports.has_reports();
+        let has_usual_homes = put.needs.n == cx.n() && cluster.homes_per_get() == cx.n();
         if !(are_peers_able && has_usual_homes && list.homes().contains(&me) && can_read(cx, key)) {
             return false;
         }
         let mut pending: Vec<NodeId> = list.homes().iter().copied().filter(|home| *home != me).collect();
-        if !Leases::are_held(cx) {
+        if !Reports::majority_suffices(cx) {
             pending.extend(list.fallbacks().iter().find(|node| !cx.env.is_unavailable(**node)));
         }
         let op = cx.next_op();
@@ -148,9 +151,9 @@ impl CopyChecks {
 
     fn advance(&mut self, cx: &mut Cx, op: OpId) -> Option<CheckedCopy> {
         let check = self.0.get_mut(&op).filter(|check| check.copy.is_some())?;
-        // Without leases, any homes can have missed a delete under a sloppy quorum.
-        let has_enough = check.has_read_again || (check.homes_missing == 0 && Leases::are_held(cx));
-        if !has_enough && check.pending.iter().any(|node| !cx.env.is_unavailable(*node)) {
+        // In doubt, any homes can have missed a delete under a sloppy quorum.
+        let has_enough = check.has_read_again || (check.homes_missing == 0 && Reports::majority_suffices(cx));
+        if !has_enough && check.pending.iter().any(|node| cx.replies_in_time(*node)) {
             return None;
         }
         let is_current = check.is_current();

@@ -16,8 +16,10 @@
 //!
 //! A node on an earlier release applies an offered put immediately.
 
+mod candidates;
 mod planted_bugs;
 
+use self::candidates::candidates;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -103,7 +105,7 @@ impl ForwardedPuts {
         self.running.values().any(|forward| forward.put.key == *key)
     }
 
-    /// Forwards the put to the first coordinator in the preference list that is not suspected.
+    /// Forwards the put to the first [candidate](candidates()) that accepts it.
     pub fn start(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) -> ReturnedPut {
         let candidates = candidates(cx, &put);
         self.forward_to(cx, candidates, caller, put)
@@ -232,7 +234,8 @@ impl ForwardedPuts {
         let is_coordinator = forward.coordinator.as_ref().is_some_and(|chosen| chosen.node == from);
         match result {
             Ok(answer) => {
-                let ForwardedPut { caller, put, .. } = self.end(cx, op)?;
+                let ForwardedPut { caller, put, started_at, .. } = self.end(cx, op)?;
+                cx.watch(from, cx.time().since(started_at));
                 answer_caller(cx, caller, put.acknowledgement(cx, answer));
                 None
             }
@@ -453,23 +456,6 @@ impl ForwardedPut {
         self.timer_at = self.put.expires_at.min(cx.time() + cx.env.config.forward_timeout);
         cx.arm(self.timer_at, Timer::Forward(op));
     }
-}
-
-/// Returns the nodes that may coordinate the put, in reverse order. Suspected nodes are asked last.
-fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
-    let mut candidates = cx.preference_list(&put.key, put.needs.n).nodes().to_vec();
-    // If the homes and as many fallbacks do not accept the put, this node may be cut off from most others.
-    let early = candidates.len().min(2 * usize::from(put.needs.n));
-    if !candidates[..early].contains(&cx.me()) && cx.may_be_fallback(cx.me()) {
-        candidates.retain(|node| *node != cx.me());
-        candidates.insert(early, cx.me());
-    }
-    if !candidates.contains(&cx.me()) && !cx.has(Flaw::FallbacksEndWithList) {
-        candidates.push(cx.me());
-    }
-    candidates.reverse();
-    candidates.sort_by_key(|&node| node == cx.me() || !cx.env.is_unavailable(node));
-    candidates
 }
 
 /// Returns whether `error` means that one node could not start the put, although another might.

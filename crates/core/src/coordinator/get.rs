@@ -152,7 +152,7 @@ impl Gets {
         }
         get.send_delayed_reads(cx, op);
         get.read_from_former_homes(cx, op);
-        if get.is_read_before_update() && !get.has_leases(cx) {
+        if get.is_read_before_update() && !get.majority_suffices(cx) {
             get.read_from_fallback(cx, op);
         }
         cx.arm(get.timing.timer_at, Timer::Get(op));
@@ -302,10 +302,11 @@ impl Get {
     /// lacks. May send more reads.
     fn awaits_more_replies(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let searches_other_homes = self.search_other_homes(cx, op);
-        let needs_all_replies = searches_other_homes || self.may_miss_delete(cx);
         self.awaits_intact_home(cx, op)
             || self.awaits_state_of_digest(cx)
-            || (needs_all_replies && self.reads.iter().any(|read| read.may_reply(cx)))
+            || (searches_other_homes && self.reads.iter().any(|read| read.may_reply(cx)))
+            || (self.may_miss_delete(cx)
+                && self.reads.iter().any(|read| read.may_reply(cx) && cx.replies_in_time(read.node)))
             || self.awaits_former_homes(cx)
     }
 

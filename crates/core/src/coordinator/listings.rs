@@ -32,8 +32,8 @@ use self::plan::{UncoveredPartition, plan};
 use self::survey::{Progress, Survey, assumed_lag};
 use crate::boundary::ReadOptions;
 use crate::bucket::Bucket;
-use crate::coordinator::leases::{Lags, Leases};
 use crate::coordinator::quorum::Needs;
+use crate::coordinator::reports::{Lags, Reports};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
@@ -164,7 +164,7 @@ impl Listings {
         let Some(listing) = self.running.get_mut(&call) else { return };
         let Some(mut survey) = listing.survey.take() else { return };
         cx.disarm(survey.timer_at, Timer::ListingPage(survey.op));
-        Leases::renew(cx);
+        Reports::renew(cx);
         let streams = match survey.poll(cx, &mut listing.lags) {
             Progress::Waiting => {
                 if survey.timer_at <= cx.time() {

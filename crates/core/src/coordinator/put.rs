@@ -128,7 +128,7 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op) else { return };
         assert!(put.new_state.is_some(), "a write is durable before it is applied");
         // The latency of client requests sets the throttle on background work.
-        cx.foreground_access(put.started_at);
+        cx.foreground_access(me, put.started_at);
         if put.slots.was_asked(me) {
             put.count_copy(me, me);
         }
@@ -142,7 +142,7 @@ impl Puts {
         let Some(put) = self.running.get_mut(&op).filter(|put| put.slots.was_asked(from)) else { return };
         match result {
             Err(ReplicaError::Overloaded) => cx.foreground_failure(put.sent_at),
-            _ => cx.foreground_access(put.sent_at),
+            _ => cx.foreground_access(from, put.sent_at),
         }
         match result {
             Ok(()) => {
@@ -225,7 +225,6 @@ impl Puts {
 
     fn finish(&mut self, cx: &mut Cx, op: OpId) {
         let Some(put) = self.running.remove(&op) else { return };
-        put.report_missed_delete(cx);
         cx.env.peer_requests.end(op);
         cx.disarm(put.timer_at, Timer::Put(op));
         self.memory.record_end(put.identity, &put.request.key, op, put.dot(), Retention::of(cx));

@@ -6,7 +6,8 @@
 //!
 //! An increment must count only once, however often it is retried, and a client retries at another node if a
 //! coordinator does not respond. Each count therefore remembers its latest requests, and a request that any
-//! count remembers is not counted again.
+//! count remembers is not counted again. An [anonymous](RequestId::anonymous) request has no retries, and is
+//! not remembered.
 //!
 //! Two coordinators can count the same request before either learns of the other's change. Both counts then
 //! remember the request. [`Counter::value`] includes it only for the lowest actor, and every other actor
@@ -68,7 +69,7 @@ impl Counter {
         let mut value = self.0.values().fold(0i128, |sum, count| {
             sum.saturating_add_unsigned(count.increments).saturating_sub_unsigned(count.decrements)
         });
-        let requests = self.recent_requests();
+        let requests = self.duplicates(|_| true);
         for pair in requests.windows(2) {
             let [(request, ..), (again, _, amount)] = pair else { continue };
             if request == again {
@@ -90,17 +91,19 @@ impl Counter {
         let request = request_hash(edit.request);
         let actor = dot.actor;
         if let Some(own) = self.0.get_mut(&actor).filter(|own| own.counter == dot.counter) {
-            own.add_to_latest(amount);
+            own.add_to_latest(request, amount);
             return;
         }
         if self.0.values().flat_map(|count| &count.recent).any(|recent| recent.request == request) {
             return;
         }
-        let others = self.recent_requests_of(|other| other != actor);
+        let others = self.duplicates(|other| other != actor);
         let own = self.0.entry(actor).or_default();
         own.undo_duplicates(actor, &others);
         own.add(amount);
-        own.recent.push(RecentRequest { request, amount });
+        if !edit.request.is_anonymous() {
+            own.recent.push(RecentRequest { request, amount });
+        }
         own.forget(edit.limits.names_max, edit, |request| is_open(&others, actor, request));
         own.counter = dot.counter;
         self.forget_requests_of_earlier_actors(edit);
@@ -131,7 +134,7 @@ impl Counter {
         if own + earlier.map(|(_, count)| count.recent.len()).sum::<usize>() <= max {
             return;
         }
-        let all = self.recent_requests();
+        let all = self.duplicates(|_| true);
         let mut remaining = max.saturating_sub(own);
         for (&earlier, count) in self.0.iter_mut().rev().filter(|(other, _)| is_earlier(other)) {
             count.forget(remaining, edit, |request| is_open(&all, earlier, request));
@@ -139,19 +142,24 @@ impl Counter {
         }
     }
 
-    /// Returns all remembered requests, sorted by request and then by actor.
-    fn recent_requests(&self) -> Vec<CountedRequest> {
-        self.recent_requests_of(|_| true)
-    }
-
-    fn recent_requests_of(&self, is_selected: impl Fn(Actor) -> bool) -> Vec<CountedRequest> {
-        let of_one = |(&actor, count): (&Actor, &Count)| {
-            count.recent.iter().map(move |recent| (recent.request, actor, recent.amount)).collect::<Vec<_>>()
-        };
-        let mut all: Vec<CountedRequest> =
-            self.0.iter().filter(|(actor, _)| is_selected(**actor)).flat_map(of_one).collect();
-        all.sort_unstable();
-        all
+    /// Returns the selected actors' entries for the requests that are remembered more than once, and a few
+    /// others, sorted by request and then by actor.
+    fn duplicates(&self, is_selected: impl Fn(Actor) -> bool) -> Vec<CountedRequest> {
+        // Duplicates are rare, and counting hashes in a table is much cheaper than sorting them all.
+        let total: usize = self.0.values().map(|count| count.recent.len()).sum();
+        let mask = (16 * total).next_power_of_two() - 1;
+        let mut hits = alloc::vec![0_u8; mask + 1];
+        for recent in self.0.values().flat_map(|count| &count.recent) {
+            let slot = &mut hits[recent.request as usize & mask];
+            *slot = slot.saturating_add(1);
+        }
+        let mut found = Vec::new();
+        for (&actor, count) in self.0.iter().filter(|(actor, _)| is_selected(**actor)) {
+            let repeated = count.recent.iter().filter(|recent| hits[recent.request as usize & mask] > 1);
+            found.extend(repeated.map(|recent| (recent.request, actor, recent.amount)));
+        }
+        found.sort_unstable();
+        found
     }
 }
 
@@ -179,9 +187,9 @@ impl Count {
 
     /// Adds an amount to the latest request. If the request's total overflows 64 bits, the saturated value is
     /// what is remembered, and what may later be subtracted.
-    fn add_to_latest(&mut self, amount: i64) {
+    fn add_to_latest(&mut self, request: u64, amount: i64) {
         self.add(amount);
-        if let Some(latest) = self.recent.last_mut() {
+        if let Some(latest) = self.recent.last_mut().filter(|latest| latest.request == request) {
             latest.amount = latest.amount.saturating_add(amount);
         }
     }
@@ -205,9 +213,18 @@ impl Count {
     fn forget(&mut self, max: usize, edit: &Edit<'_>, is_open: impl Fn(u64) -> bool) {
         let old = |count: &Self| count.recent.len().saturating_sub(max);
         // Older releases cannot read longer counts, and none arise while such nodes are members.
-        let is_long = edit.limits.keeps_names || self.recent.len() > 2 * REQUESTS_MAX + 1;
-        let room = if is_long { KEPT_REQUESTS_MAX } else { 2 * REQUESTS_MAX };
-        if !edit.limits.keeps_names {
+        let is_long = self.recent.len() > 2 * REQUESTS_MAX + 1;
+        let room = match edit.limits.kept_names {
+            // What an earlier phase of the outage has kept stays.
+            Some(kept) => {
+                let is_added =
+                    self.recent.last().is_some_and(|last| last.request == request_hash(edit.request));
+                kept.max(self.recent.len() - usize::from(is_added))
+            }
+            None if is_long => KEPT_REQUESTS_MAX,
+            None => 2 * REQUESTS_MAX,
+        };
+        if edit.limits.kept_names.is_none() {
             let is_retry = |request| edit.retries.iter().any(|attempt| attempt.request.0 == request);
             let may_go = |recent: &mut RecentRequest| !is_open(recent.request) && !is_retry(recent.request);
             self.recent.extract_if(..old(self), may_go).for_each(drop);

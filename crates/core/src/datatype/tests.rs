@@ -268,7 +268,7 @@ fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128)
 
 #[test]
 fn a_counter_keeps_its_oldest_and_latest_requests_until_it_may_forget() {
-    let keeping = Limits { keeps_names: true, ..Limits::DEFAULT };
+    let keeping = Limits { kept_names: Some(super::counter::KEPT_REQUESTS_MAX), ..Limits::DEFAULT };
     let last = 2 * KEPT_REQUESTS_MAX as u64;
     let mut counter = Counter::default();
     (1..=last).for_each(|number| count_within(&keeping, &mut counter, dot(1, number), number.into()));

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
-use crate::coordinator::LeaseMessage;
+use crate::coordinator::ReportMessage;
 use crate::coordinator::copy_checks::DotsMessage;
 use crate::listing::ListingMessage;
 use crate::transit::LinkMessage;
@@ -32,7 +32,7 @@ pub enum Message {
     /// Listings: requests for pages of entries, and the pages.
     Coverage(ListingMessage),
     /// The reports that tell a node who is behind.
-    Lease(LeaseMessage),
+    Report(ReportMessage),
     /// Reports that a peer is slow rather than dead.
     Link(LinkMessage),
     /// The check that a coordinator's copy of a data type is current.

@@ -80,7 +80,7 @@ impl Machines {
             Requester::Puts => self.puts.contains(op),
             Requester::Forwards => self.forwards.contains(op),
             Requester::Hints(home) => self.hints.awaits_reply(home, op),
-            Requester::Exchanges => self.exchanges.awaits_reply(op),
+            Requester::Exchange(exchange) => self.exchanges.awaits_reply(exchange, op),
             Requester::Rebuilder => self.rebuilder.awaits_reply(op),
             Requester::Rescue => self.rescue.awaits_reply(op),
             Requester::Handoff => self.handoff.awaits_reply(op),

@@ -1,11 +1,12 @@
 //! Routes each message from a peer to its state machine.
 
 use alloc::sync::Arc;
+use core::time::Duration;
 
 use super::Machines;
 use crate::anti_entropy::ExchangeServer;
 use crate::compat::rescued_write;
-use crate::coordinator::leases::{Lags, LeaseMessage, Leases, raise_lag};
+use crate::coordinator::reports::{Lags, ReportMessage, Reports, raise_lag};
 use crate::cx::Cx;
 use crate::id::NodeId;
 use crate::internal::Message;
@@ -57,8 +58,8 @@ impl Machines {
                 cx.send(from, Message::Liveness(LivenessMessage::Pong));
             }
             Message::Reap(message) if cx.startup.is_serving() => self.on_reap(cx, from, message),
-            Message::Lease(message) if cx.startup.is_serving() => self.on_lease(cx, from, message),
-            Message::Reap(_) | Message::Lease(_) | Message::Liveness(LivenessMessage::Pong) => {}
+            Message::Report(message) if cx.startup.is_serving() => self.on_report(cx, from, message),
+            Message::Reap(_) | Message::Report(_) | Message::Liveness(LivenessMessage::Pong) => {}
             Message::Coverage(message) => self.on_listing_message(cx, from, message),
         }
     }
@@ -75,14 +76,17 @@ impl Machines {
         self.serve_waiting_clients(cx);
     }
 
-    fn on_lease(&mut self, cx: &mut Cx, from: NodeId, message: LeaseMessage) {
+    fn on_report(&mut self, cx: &mut Cx, from: NodeId, message: ReportMessage) {
         match message {
-            LeaseMessage::Ask { op } => {
-                Leases::on_ask(cx, from, op, self.puts.has_open_delete(cx.me(), from), self.lags(cx));
+            ReportMessage::Ask { op } => {
+                Reports::on_ask(cx, from, op, self.puts.has_open_delete(from), self.lags(cx));
             }
-            LeaseMessage::Grant { op } => Leases::on_report(cx, from, op, true, Lags::new()),
-            LeaseMessage::Report { op, grants_lease, lags } => {
-                Leases::on_report(cx, from, op, grants_lease, lags);
+            // That release does not delay deletes for long enough, so the doubt stays.
+            ReportMessage::Grant { op } => {
+                Reports::on_report(cx, from, op, true, Lags::new(), Duration::ZERO)
+            }
+            ReportMessage::Report { op, has_open_delete, lags, put_time } => {
+                Reports::on_report(cx, from, op, has_open_delete, lags, put_time);
                 self.listings.on_report(cx);
             }
         }

@@ -8,7 +8,7 @@ use crate::boundary::{Answer, ClientError, Condition, QuorumKind, ReadOptions};
 use crate::coordinator::copy_checks::{CheckedCopy, CopyChecks, DotsMessage};
 use crate::coordinator::quorum::GetNeeds;
 use crate::coordinator::{
-    Caller, CheckedPut, ConditionalPut, GetCaller, Leases, PutRequest, ReadPurpose, answer_caller,
+    Caller, CheckedPut, ConditionalPut, GetCaller, PutRequest, ReadPurpose, Reports, answer_caller,
 };
 use crate::cx::Cx;
 use crate::datatype::Op;
@@ -28,8 +28,8 @@ impl Machines {
         {
             return false;
         }
-        // With leases, the read needs only the nearest homes.
-        Leases::renew(cx);
+        // With current reports, the read needs only the nearest homes.
+        Reports::keep_current(cx);
         !self.puts.knows(put)
             && (self.copy_checks.start(cx, caller, put) || self.read_before_change(cx, caller, put))
     }

@@ -16,6 +16,8 @@ impl Machines {
         // from a hint or a repair.
         if matches!(message, ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. }) {
             cx.foreground_request();
+            // A node that others avoid as a coordinator must notice when it is fast again.
+            cx.watch(from, core::time::Duration::ZERO);
         }
         if let ReplicaMessage::ReadReply { result: Err(ReplicaError::Overloaded), .. }
         | ReplicaMessage::WriteReply { result: Err(ReplicaError::Overloaded), .. } = message
@@ -93,7 +95,7 @@ impl Machines {
                     self.puts.adopt(cx, caller, put, state, dot);
                 }
             }
-            Some(Requester::Exchanges) => self.exchanges.on_read_reply(cx, op, result),
+            Some(Requester::Exchange(exchange)) => self.exchanges.on_read_reply(cx, exchange, op, result),
             Some(Requester::Rebuilder) => self.rebuilder.on_read_reply(cx, from, op, result),
             None => self.gets.on_late_reply(cx, from),
             _ => {}
@@ -107,7 +109,7 @@ impl Machines {
         match cx.env.peer_requests.on_reply(op) {
             Some(Requester::Puts) => self.puts.on_write_reply(cx, from, op, result),
             Some(Requester::Hints(home)) => self.hints.on_write_reply(cx, home, op, result),
-            Some(Requester::Exchanges) => self.exchanges.on_write_reply(cx, op, result),
+            Some(Requester::Exchange(exchange)) => self.exchanges.on_write_reply(cx, exchange, op, result),
             Some(Requester::Handoff) => self.handoff.on_write_reply(cx, from, op, result),
             Some(Requester::Rescue) if result.is_ok() => self.on_write_rescued(cx, op),
             _ => {}

@@ -195,7 +195,7 @@ impl Machines {
             }
             (Ok(result), Waiter::HintDelete { home, delivered }) => {
                 let change = result.ok();
-                self.hints.on_delete_result(cx, home, key.clone(), delivered, change.as_ref());
+                self.hints.on_delete_result(cx, home, key.clone(), delivered, ticket, change.as_ref());
                 if cx.env.may_lack_hints && !cx.is_home(&key) {
                     self.handoff.schedule_check(cx, cx.env.cluster.ring.partition(key.token()));
                 }
@@ -258,6 +258,7 @@ impl Machines {
         }
         match waiter {
             Waiter::Put(op) => self.puts.on_durable(cx, op),
+            Waiter::HintRelease { home } => self.hints.on_released(cx, home, key, bytes),
             Waiter::PutHint { op, home } => self.puts.on_hint_stored(cx, op, home),
             Waiter::Write { from, op } | Waiter::Confirm { from, op, .. } => {
                 ReplicaServer::on_write_durable(cx, from, op);
@@ -288,7 +289,9 @@ impl Machines {
             Waiter::Write { from, op } | Waiter::Confirm { from, op, .. } => {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Storage(error)));
             }
-            Waiter::HintDelete { home, .. } | Waiter::HintRedirect { home, .. } => {
+            Waiter::HintDelete { home, .. }
+            | Waiter::HintRelease { home }
+            | Waiter::HintRedirect { home, .. } => {
                 self.hints.on_update_failed(cx, home);
             }
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Err(error)),

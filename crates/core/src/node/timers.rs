@@ -1,6 +1,7 @@
 //! Routes each expired timer to its state machine.
 
 use super::Machines;
+use crate::coordinator::Reports;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::listing::ListingError;
@@ -19,9 +20,11 @@ impl Machines {
         match timer {
             Timer::Hints(_)
             | Timer::AntiEntropy
+            | Timer::Exchange(_)
             | Timer::Handoff
             | Timer::Reap
             | Timer::ReapMore
+            | Timer::ReapDue
             | Timer::Rebuild
             | Timer::Expiry
                 if !cx.startup.is_serving() =>
@@ -52,11 +55,13 @@ impl Machines {
                 self.coordinate_returned_put(cx, returned_put);
             }
             Timer::Hints(home) => self.hints.on_timer(cx, home),
+            Timer::Exchange(op) => self.exchanges.on_exchange_timer(cx, op),
             Timer::AntiEntropy => self.exchanges.on_timer(cx),
             Timer::Swim(timer) => self.failure_detector.on_timer(cx, timer),
             Timer::Handoff => self.handoff.on_timer(cx),
             Timer::Reap => self.reaper.on_timer(cx),
             Timer::ReapMore => self.reaper.on_budget(cx),
+            Timer::ReapDue => self.reaper.on_due(cx),
             Timer::Expiry => Sweeper::on_timer(cx),
             Timer::Clocks => {
                 self.clocks_timer_at = None;
@@ -64,6 +69,7 @@ impl Machines {
             }
             Timer::Rebuild => self.rebuilder.on_timer(cx),
             Timer::Gossip => self.on_gossip_timer(cx),
+            Timer::Reports => Reports::on_timer(cx),
             Timer::Probe => membership::on_probe_timer(cx),
             Timer::Listing(call) => self.listings.end(cx, call, ListingError::Timeout),
             Timer::ListingPage(op) => self.listings.on_page_timeout(cx, op),

@@ -12,7 +12,7 @@ impl Machines {
             Some(Requester::Puts) => self.puts.on_in_transit(cx, peer, op),
             Some(Requester::Forwards) => self.forwards.on_in_transit(cx, peer, op),
             Some(Requester::Hints(home)) => self.hints.on_in_transit(cx, home),
-            Some(Requester::Exchanges) => self.exchanges.on_in_transit(cx, op),
+            Some(Requester::Exchange(_)) => self.exchanges.on_in_transit(cx, op),
             Some(Requester::Handoff) => self.handoff.on_in_transit(cx),
             Some(Requester::Rescue) => self.rescue.on_in_transit(cx),
             // A rebuild has no timeout.

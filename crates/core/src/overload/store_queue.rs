@@ -22,6 +22,8 @@ pub(crate) struct StoreQueue {
     /// The time that the store took for the last `completions` requests.
     busy_time: Duration,
     completions: u64,
+    /// The moving average of the time from a request to its completion.
+    mean_wait: Duration,
 }
 
 impl StoreQueue {
@@ -39,10 +41,15 @@ impl StoreQueue {
 
     /// Failed and cancelled requests are not measured, because they say nothing about the store's speed.
     pub fn on_completion<T, E>(&mut self, now: Instant, result: &Result<T, E>) {
+        // A store that fails is as bad a choice as a slow one.
+        if result.is_err() {
+            self.mean_wait = self.wait_max.unwrap_or_default();
+        }
         let (Some(arrival), Some(wait_max), Ok(_)) = (self.arrivals.pop_front(), self.wait_max, result)
         else {
             return;
         };
+        self.mean_wait = (self.mean_wait * 7 + now.since(arrival).min(wait_max)) / 8;
         // Cap a single step below the wait allowed for new work. That way a stall is soon forgotten, and a
         // store with a high fixed cost per batch is allowed larger batches.
         self.busy_time += now.since(arrival.max(self.last_completion)).min(wait_max / 8 * 3);
@@ -54,13 +61,23 @@ impl StoreQueue {
         }
     }
 
+    /// Returns how long requests have recently taken, or how long the oldest has waited if that is longer.
+    pub fn usual_wait(&self, now: Instant) -> Duration {
+        self.arrivals.front().map_or(Duration::ZERO, |arrival| now.since(*arrival)).max(self.mean_wait)
+    }
+
     /// Returns how many requests background work may add in one go, while keeping clients' wait near the
     /// limit for extra work.
     pub fn room_for_background(&self) -> usize {
+        self.capacity_for_background().saturating_sub(self.arrivals.len())
+    }
+
+    /// Returns the [room](Self::room_for_background) of an empty queue.
+    pub fn capacity_for_background(&self) -> usize {
         let Some(wait_max) = self.wait_max else { return usize::MAX };
         let limit = wait_max / 16 * Work::Extra.sixteenths();
         let length_max = limit.as_nanos() * u128::from(self.completions) / self.busy_time.as_nanos().max(1);
-        usize::try_from(length_max).unwrap_or(usize::MAX).saturating_sub(self.arrivals.len())
+        usize::try_from(length_max).unwrap_or(usize::MAX)
     }
 
     /// Always admits a few requests, however slow the store is, and also a burst that a single batch might

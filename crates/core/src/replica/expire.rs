@@ -5,6 +5,7 @@
 //! check the expiry themselves. The tombstones are then [reaped](super::reap) like any others. The same scan
 //! releases tombstones whose retention is over.
 
+use crate::background::surcharge;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
@@ -34,7 +35,7 @@ impl Sweeper {
             let now = cx.cluster_time().for_deletes();
             let retention = cx.env.config.tombstone_retention.unwrap_or_default();
             let stamped_by = WallTime(now.0.saturating_sub(retention.as_micros() as u64));
-            let room = cx.env.pending_storage.updates.room_for_background();
+            let room = cx.room_for_cleanup(0);
             let limit = room.clamp(1, cx.env.config.reap_limits.batch_max as usize) as u32;
             cx.storage(StorageOp::ScanExpired { now, stamped_by, limit }, Waiter::ExpiryScan);
         } else {
@@ -52,8 +53,7 @@ impl Sweeper {
         };
         for (key, siblings) in records {
             if cx.storage_has_room() {
-                cx.background_done(1);
-                cx.background_bytes(siblings.value_bytes());
+                cx.cleanup_done(1 + surcharge(siblings.value_bytes()) as usize);
                 let policy = cx.policy(&key);
                 cx.apply(key, Update::Expire { now, policy }, Waiter::Expiry);
                 self.updates_waiting += 1;
@@ -70,7 +70,7 @@ impl Sweeper {
         self.has_more &= has_succeeded;
         match (self.updates_waiting, self.has_more) {
             (0, true) => {
-                let start = cx.background(1);
+                let start = cx.cleanup_start();
                 cx.arm(start, Timer::Expiry);
             }
             (0, false) => Self::schedule(cx),

@@ -189,7 +189,7 @@ impl OwnershipHandoff {
     fn request_page(&mut self, cx: &mut Cx, after: Option<Key>) {
         let Some(pass) = &mut self.pass else { return };
         let Admission { records: limit, at } =
-            cx.background_step(cx.env.config.handoff_batch_max, &mut pass.last_step);
+            cx.background_step(cx.env.config.handoff_batch_max, cx.longest_distance(), &mut pass.last_step);
         let at = at.max(self.pause.until);
         if at <= cx.time() {
             return self.scan(cx, after, limit);

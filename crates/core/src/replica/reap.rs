@@ -30,8 +30,12 @@ mod retention;
 #[cfg(test)]
 mod tests;
 
+use crate::membership::Feature;
+use crate::time::WallTime;
+use crate::version::Siblings;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
+use core::time::Duration;
 
 pub(crate) use self::barrier::WriteBarrier;
 use self::member::Question;
@@ -53,13 +57,19 @@ use crate::version::Digest;
 /// The maximum number of tombstones that the members agree to delete in one round.
 pub const REAP_BATCH_MAX: usize = 64;
 
+/// The maximum number of rounds that one node leads at a time.
+const ROUNDS_MAX: usize = 16;
+
+/// How many times sooner the rounds of a tombstone follow each other while the reaper has a backlog.
+const HURRY: u32 = 64;
+
 /// The sizes of the reaper's batches and queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReapLimits {
     /// The number of keys in a round or a page, at most [`REAP_BATCH_MAX`].
     pub batch_max: u32,
-    /// The number of queued tombstones at which the scan pauses. Each waits for
-    /// [`Config::reap_after`](crate::Config) several times, so this limits how many a node reaps per second.
+    /// The number of queued tombstones at which the scan pauses. Beyond half of it, tombstones wait out
+    /// [`Config::reap_after`](crate::Config) on disk instead of in the queue.
     pub candidates_max: u32,
     /// The number of pending deletions and retention timestamps at which a node pauses its scan and its
     /// answers. So the slowest disk sets the pace of all reapers.
@@ -76,18 +86,20 @@ impl Default for ReapLimits {
 pub(crate) struct Reaper {
     /// The tombstones that wait for their next round, earliest first.
     candidates: VecDeque<Candidate>,
-    /// The keys in `candidates` and in `round`. A newer tombstone of such a key waits until a member has
+    /// The keys in `candidates` and in `rounds`. A newer tombstone of such a key waits until a member has
     /// rejected the older one.
     known: BTreeSet<Key>,
-    round: Option<Round>,
+    rounds: BTreeMap<OpId, Round>,
+    /// When the timer for a hurried candidate fires.
+    due_timer: Option<Instant>,
     /// The cursor of the scan for tombstones: the key after which its next page starts. `None` if the last
     /// scan has finished.
     scan: Option<Option<Key>>,
     /// Whether the store is reading a page of tombstones.
     is_reading: bool,
     budget: Budget,
-    /// The latest question from each reaper, including this one, until this node can read its keys.
-    questions: BTreeMap<NodeId, Question>,
+    /// The latest questions from each reaper, including this one, until this node can read their keys.
+    questions: BTreeMap<NodeId, Vec<Question>>,
     /// The tombstones that each home has to delete, once this node has saved the fence under which they are
     /// reaped.
     drops: BTreeMap<NodeId, Vec<(Key, Digest)>>,
@@ -116,6 +128,8 @@ struct Candidate {
     key: Key,
     digest: Digest,
     due: Instant,
+    /// The time between two of its rounds.
+    pause: Duration,
     /// The number of rounds in which all members have agreed.
     agreements: u8,
     /// The highest fence of any member in the last of these rounds.
@@ -163,8 +177,9 @@ impl Reaper {
     /// a slow disk would exceed it every time.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         Self::schedule_scan(cx);
-        let is_overdue = |round: &mut Round| cx.time().since(round.asked_at) >= cx.env.config.request_timeout;
-        if let Some(round) = self.round.take_if(is_overdue) {
+        let is_overdue =
+            |_: &OpId, round: &mut Round| cx.time().since(round.asked_at) >= cx.env.config.request_timeout;
+        for (_, round) in self.rounds.extract_if(.., is_overdue).collect::<Vec<_>>() {
             let has_same_voters = round.unanswered.is_subset(&Self::voters(cx));
             if has_same_voters && round.premises == Premises::of(cx) && Self::can_ask(cx) {
                 self.ask(cx, round);
@@ -181,15 +196,26 @@ impl Reaper {
         self.proceed(cx);
     }
 
-    /// Starts a round for the tombstones that are due, and reads the next page of tombstones, as far as the
+    pub fn on_due(&mut self, cx: &mut Cx) {
+        self.due_timer = None;
+        self.proceed(cx);
+    }
+
+    /// Starts rounds for the tombstones that are due, and reads the next page of tombstones, as far as the
     /// background budget allows. Rounds come first, because only they reduce the number of tombstones.
     fn proceed(&mut self, cx: &mut Cx) {
         if !self.store_keeps_up(cx) {
             return;
         }
-        let has_due = self.candidates.front().is_some_and(|candidate| candidate.due <= cx.time());
-        if has_due && self.round.is_none() && Self::can_ask(cx) && self.take_budget(cx) {
+        while self.has_due_round(cx) && Self::can_ask(cx) && self.take_budget(cx) {
             self.start_round(cx);
+        }
+        if let Some(next) = self.candidates.front()
+            && Some(next.pause) != cx.env.config.reap_after
+            && next.due > cx.time()
+            && self.due_timer.is_none()
+        {
+            cx.rearm(&mut self.due_timer, next.due, Timer::ReapDue);
         }
         let limits = cx.env.config.reap_limits;
         let has_room = self.known.len() < limits.candidates_max as usize;
@@ -198,6 +224,15 @@ impl Reaper {
             let after = self.scan.take().flatten();
             cx.storage(StorageOp::ScanTombstones { after, limit: limits.batch_max }, Waiter::ReapScan);
         }
+    }
+
+    /// Returns whether another round should start. Only full ones run beside others.
+    fn has_due_round(&self, cx: &Cx) -> bool {
+        let last = if self.rounds.is_empty() { 0 } else { cx.env.config.reap_limits.batch_max as usize - 1 };
+        // Earlier releases keep only one question of each reaper.
+        self.candidates.get(last).is_some_and(|candidate| candidate.due <= cx.time())
+            && (self.rounds.is_empty()
+                || (self.rounds.len() < ROUNDS_MAX && cx.env.cluster.has_feature(Feature::LagReports)))
     }
 
     /// Returns whether the background budget allows a round or a page now. If not, the reaper continues
@@ -212,7 +247,7 @@ impl Reaper {
             }
             Budget::Unasked => {}
         }
-        let start = cx.background(1);
+        let start = cx.cleanup_start();
         let is_granted = start <= cx.time();
         if !is_granted {
             self.budget = Budget::Awaited;
@@ -228,17 +263,23 @@ impl Reaper {
         let Ok(page) = result else { return };
         let Some(reap_after) = cx.env.config.reap_after else { return };
         self.scan = page.next.map(Some);
-        cx.background_done(page.records.len());
+        cx.cleanup_done(page.records.len());
         let mut of_others = Vec::new();
         for (key, siblings) in page.records {
             if cx.read_homes(&key, cx.n()).first() != Some(&cx.me()) {
                 of_others.push((key, siblings));
                 continue;
             }
+            // A queue of bounded length keeps up with any rate only if tombstones leave it quickly.
+            let has_backlog = self.known.len() > cx.env.config.reap_limits.candidates_max as usize / 2;
+            if has_backlog && !is_old(&siblings, cx.cluster_time().for_reads, reap_after) {
+                continue;
+            }
             if self.known.insert(key.clone()) {
                 let digest = siblings.digest();
-                let due = cx.time() + reap_after;
-                self.enqueue(Candidate { key, digest, due, agreements: 0, highest_fence: None });
+                let pause = if has_backlog { reap_after / HURRY } else { reap_after };
+                let due = cx.time() + pause;
+                self.enqueue(Candidate { key, digest, due, pause, agreements: 0, highest_fence: None });
             }
         }
         self.leave_to_first_homes(cx, of_others, reap_after);
@@ -263,7 +304,7 @@ impl Reaper {
     }
 
     /// Starts a round. The fence is raised only if it has not been since some candidate's previous round, so
-    /// about once per `reap_after`, however many nodes reap.
+    /// about once per pause, however many nodes reap.
     fn start_round(&mut self, cx: &mut Cx) {
         let now = cx.time();
         let due = self.candidates.partition_point(|candidate| candidate.due <= now);
@@ -271,7 +312,7 @@ impl Reaper {
         let candidates: Vec<Candidate> = self.candidates.drain(..count).collect();
         let to_exceed = candidates.iter().filter_map(|candidate| candidate.highest_fence);
         let fence = to_exceed.map(|fence| fence + 1).fold(cx.env.cluster.fence, u64::max);
-        cx.background_done(count);
+        cx.cleanup_done(count);
         let round = Round {
             op: cx.next_op(),
             premises: Premises::of(cx),
@@ -285,7 +326,7 @@ impl Reaper {
         self.ask(cx, round);
     }
 
-    /// Sends the question of `round` to the members that have not replied, and makes it the current round.
+    /// Sends the question of `round` to the members that have not replied.
     fn ask(&mut self, cx: &mut Cx, round: Round) {
         let Round { op, fence, .. } = round;
         let keys: Vec<(Key, Digest)> =
@@ -297,7 +338,7 @@ impl Reaper {
                 cx.send(member, Message::Reap(ReapMessage::Ask { op, keys: keys.clone(), fence }));
             }
         }
-        self.round = Some(Round { asked_at: cx.time(), ..round });
+        self.rounds.insert(op, Round { asked_at: cx.time(), ..round });
     }
 
     /// Ends a round without a result. Its tombstones keep the agreements of earlier rounds.
@@ -308,7 +349,7 @@ impl Reaper {
     /// Handles the reply of `from`, which has this `fence` and agrees to reap `keys`. The other tombstones of
     /// the round start over when a scan finds them again.
     pub fn on_agree(&mut self, cx: &mut Cx, from: NodeId, op: OpId, keys: &[Key], fence: u64) {
-        let Some(round) = self.round.as_mut().filter(|round| round.op == op) else { return };
+        let Some(round) = self.rounds.get_mut(&op) else { return };
         if fence < round.fence || !round.unanswered.remove(&from) {
             return;
         }
@@ -319,7 +360,10 @@ impl Reaper {
         if cx.has(Flaw::ReapOnQuorum) {
             planted_bugs::end_on_quorum(cx, round);
         }
-        let Some(round) = self.round.take_if(|round| round.unanswered.is_empty()) else { return };
+        if !round.unanswered.is_empty() {
+            return;
+        }
+        let Some(round) = self.rounds.remove(&op) else { return };
         if round.premises == Premises::of(cx) {
             self.apply_agreement(cx, round);
         } else {
@@ -331,16 +375,15 @@ impl Reaper {
     /// Advances each tombstone of a completed round: to another round, to a retention timestamp, or to its
     /// deletion.
     fn apply_agreement(&mut self, cx: &Cx, round: Round) {
-        let reap_after = cx.env.config.reap_after.unwrap_or_default();
         let retention = retention::in_force(cx);
         let agreements_needed = if retention.is_some() { retention::AGREEMENTS } else { 2 };
         for candidate in round.candidates {
-            let Candidate { key, digest, agreements, highest_fence, .. } = candidate;
+            let Candidate { key, digest, pause, agreements, highest_fence, .. } = candidate;
             let agreements = agreements + 1;
             let Some(previous_fence) = highest_fence.filter(|_| agreements >= agreements_needed) else {
-                let due = round.started_at + reap_after;
+                let due = round.started_at + pause;
                 let highest_fence = Some(round.highest_fence);
-                self.enqueue(Candidate { key, digest, due, agreements, highest_fence });
+                self.enqueue(Candidate { key, digest, due, pause, agreements, highest_fence });
                 continue;
             };
             self.known.remove(&key);
@@ -367,8 +410,9 @@ impl Reaper {
 
     pub fn check_invariants(&self, node: &Inspection) {
         let ReapLimits { batch_max, candidates_max, .. } = node.env.config.reap_limits;
-        let in_round = self.round.as_ref().map_or(0, |round| round.candidates.len());
-        assert!(in_round <= batch_max as usize, "a round of reaping has too many keys");
+        let in_round: usize = self.rounds.values().map(|round| round.candidates.len()).sum();
+        assert!(self.rounds.len() <= ROUNDS_MAX, "the reaper leads too many rounds");
+        assert!(in_round <= self.rounds.len() * batch_max as usize, "a round of reaping has too many keys");
         assert!(self.known.len() == self.candidates.len() + in_round, "the reaper has lost a tombstone");
         assert!(
             self.known.len() < (candidates_max + batch_max) as usize,
@@ -394,4 +438,13 @@ impl Reaper {
             );
         }
     }
+}
+
+/// Returns whether the tombstones in `state` have existed for as long as two rounds usually wait. A wrong clock
+/// must not hold them up, so a time in the distant future counts too.
+fn is_old(state: &Siblings, now: WallTime, reap_after: Duration) -> bool {
+    state.versions().iter().all(|version| {
+        let deleted_at = version.expiry.time().unwrap_or(version.written_at);
+        Duration::from_micros(deleted_at.0.abs_diff(now.0)) >= 2 * reap_after
+    })
 }

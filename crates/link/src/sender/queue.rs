@@ -90,7 +90,7 @@ impl Queue {
             _ => self.values.add_bytes(bytes),
         };
         // The size of a delta is not known yet: it depends on which bases the receiver has when it is sent.
-        let expected_bytes = if is_delta { 0 } else { bytes };
+        let expected_bytes = if DeltaWriter::may_use_delta(&message) { 0 } else { bytes };
         let lane = Lane::new(priority, is_delta, expected_bytes, self.limits.small_bytes_max);
         self.len += 1;
         self.append(lane, Entry { id, message, priority, charge, transfer: None, was_interrupted: false });

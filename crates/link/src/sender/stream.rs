@@ -8,14 +8,14 @@ use cartwheel_core::time::Instant;
 use cartwheel_wire::limits::{MESSAGE_BYTES_MAX, OPS_IN_TRANSIT_MAX};
 use cartwheel_wire::{DeltaWriter, put_message, put_message_head};
 
+use super::in_flight::InFlight;
 use super::queue::{Queue, Transfer};
-use super::window::Window;
 use super::{DropCause, Event, MessageId};
 use crate::frame::{self, Kind};
 use crate::lane::{Lane, Priority, Waiter, waiter_of};
-use crate::{CHUNKS_VERSION, DELTAS_VERSION, Limits, REPORT_INTERVAL};
+use crate::{CHUNKS_VERSION, DELTAS_VERSION, Limits, REPORT_INTERVAL, SHARED_IDS_VERSION};
 
-/// Each write stops adding small messages, and then chunks, once they have reached this size.
+/// Each write stops adding small messages once they have reached this size.
 const BATCH_BYTES: usize = 128 << 10;
 /// While sending, an acknowledgement is requested at least this often.
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
@@ -26,7 +26,7 @@ const TURNS: u64 = 8;
 pub(super) struct Stream {
     deltas: Option<DeltaWriter>,
     /// `None` if the protocol version has neither chunks nor acknowledgements.
-    pub window: Option<Window>,
+    pub in_flight: Option<InFlight>,
     /// Without chunks, the lane whose frame is partly written.
     open_frame: Option<Lane>,
     turn: u64,
@@ -35,6 +35,8 @@ pub(super) struct Stream {
     probe_at: Instant,
     /// Since when large messages have been in transit without a report.
     pub unreported_since: Option<Instant>,
+    /// The number of acknowledged frames at the last report.
+    reported_frames: u64,
 }
 
 #[derive(Default)]
@@ -47,23 +49,21 @@ struct Encoded {
 
 impl Stream {
     pub fn new(version: u32, limits: &Limits) -> Self {
+        let deltas = DeltaWriter::with_limit(limits.bases_bytes_max);
         Self {
-            deltas: (version >= DELTAS_VERSION).then(|| DeltaWriter::with_limit(limits.bases_bytes_max)),
-            window: (version >= CHUNKS_VERSION).then(|| Window::new(limits.small_bytes_max)),
+            deltas: match version {
+                SHARED_IDS_VERSION.. => Some(deltas.sharing_request_ids()),
+                DELTAS_VERSION.. => Some(deltas),
+                _ => None,
+            },
+            in_flight: (version >= CHUNKS_VERSION).then(|| InFlight::new(limits.small_bytes_max.div_ceil(4))),
             open_frame: None,
             turn: 0,
             last_lanes: [Lane::SMALL; 2],
             probe_at: Instant::default(),
             unreported_since: None,
+            reported_frames: 0,
         }
-    }
-
-    pub fn can_transmit(&self, queue: &Queue) -> bool {
-        !queue.lane(Lane::SMALL).is_empty() || self.can_send_bulk(queue)
-    }
-
-    fn can_send_bulk(&self, queue: &Queue) -> bool {
-        queue.has_bulk() && self.window.as_ref().is_none_or(Window::has_room)
     }
 
     pub fn transmit(
@@ -83,12 +83,15 @@ impl Stream {
             }
         }
         let small_end = out.len();
-        while self.can_send_bulk(queue) && out.len() - small_end < BATCH_BYTES {
+        let bulk_bytes = self.in_flight.as_ref().map_or(BATCH_BYTES, InFlight::chunk_bytes);
+        // Small messages alone can fill a link, and must not starve the others.
+        while queue.has_bulk() && out.len() - small_end < bulk_bytes.max((small_end - start) / TURNS as usize)
+        {
             let lane = self.open_frame.unwrap_or_else(|| self.next_lane(queue));
             if self.put_chunk(now, queue, lane, out) {
                 on_sent(queue.finish_first(lane));
                 // Without chunks, small messages can only be sent between frames.
-                if self.window.is_none() {
+                if self.in_flight.is_none() {
                     break;
                 }
             }
@@ -98,12 +101,12 @@ impl Stream {
         } else if out.len() > small_end {
             self.report(now, queue, out);
         }
-        if let Some(window) = &mut self.window
+        if let Some(in_flight) = &mut self.in_flight
             && out.len() > start
             && now >= self.probe_at
         {
             frame::put(out, Kind::Probe, |_| {});
-            window.on_sent(now, 0);
+            in_flight.on_sent(now, 0);
             self.probe_at = now + PROBE_INTERVAL;
         }
     }
@@ -137,14 +140,14 @@ impl Stream {
         }
         let transfer = queue.first_mut(lane).and_then(|entry| entry.transfer.as_mut());
         let rest = &mut transfer.expect("the transfer has started").rest;
-        if let Some(window) = &mut self.window {
-            let chunk_bytes = window.chunk_bytes(now).min(rest.remaining());
+        if let Some(in_flight) = &mut self.in_flight {
+            let chunk_bytes = in_flight.chunk_bytes().min(rest.remaining());
             let bytes = frame::put(out, Kind::Chunk, |out| {
                 out.put_u8(lane.number());
                 out.put_u32((rest.remaining() - chunk_bytes) as u32);
                 out.put(rest.take(chunk_bytes));
             });
-            window.on_sent(now, bytes as u64);
+            in_flight.on_sent(now, bytes as u64);
         } else {
             out.put(rest.take(BATCH_BYTES));
             self.open_frame = Some(lane).filter(|_| rest.has_remaining());
@@ -157,7 +160,7 @@ impl Stream {
     /// after encoding.
     fn encode_first(&mut self, queue: &mut Queue, lane: Lane, out: &mut BytesMut) -> Option<Encoded> {
         let entry = &queue.lane(lane)[0];
-        let mut deltas = self.deltas.as_mut().filter(|_| DeltaWriter::uses_delta(&entry.message));
+        let mut deltas = self.deltas.as_mut().filter(|deltas| deltas.writes_delta(&entry.message));
         let is_delta = deltas.is_some();
         let larger_lane = |bytes: u64| {
             let needed = Lane::new(entry.priority, is_delta, bytes, queue.limits.small_bytes_max);
@@ -171,12 +174,12 @@ impl Stream {
                 return None;
             }
         }
-        if self.window.is_none() && matches!(entry.message, Message::Link(_)) {
+        if self.in_flight.is_none() && matches!(entry.message, Message::Link(_)) {
             queue.drop_first(lane, DropCause::Needless);
             return None;
         }
         let start = out.len();
-        let is_chunked = lane != Lane::SMALL && self.window.is_some();
+        let is_chunked = lane != Lane::SMALL && self.in_flight.is_some();
         let mut encoded = Encoded::default();
         let mut encode = |out: &mut BytesMut| match &mut deltas {
             Some(writer) => {
@@ -227,12 +230,14 @@ impl Stream {
                 }
             }
         }
-        // The first bytes prove nothing about the peer, because the socket and the window had room for them
-        // anyway.
-        if !is_first {
+        // Bytes that only the socket has taken prove nothing about the peer.
+        let has_progress = self.in_flight.as_ref().is_none_or(|in_flight| {
+            std::mem::replace(&mut self.reported_frames, in_flight.acknowledged) < in_flight.acknowledged
+        });
+        if !is_first && has_progress {
             queue.events.push_back(Event::Report(LinkMessage::InTransit { ops: own }));
         }
-        if self.window.is_some() {
+        if self.in_flight.is_some() {
             let report = Message::Link(LinkMessage::InTransit { ops: theirs });
             frame::put(out, Kind::Whole, |out| put_message(out, &report));
         }

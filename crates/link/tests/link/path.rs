@@ -8,7 +8,7 @@ use cartwheel_link::{DropCause, Event, Limits, Receiver, Sender};
 
 const STEP: Duration = Duration::from_millis(1);
 /// The socket blocks writes while this many bytes are buffered.
-const SOCKET_BYTES: usize = 4 << 20;
+const SOCKET_BYTES: usize = cartwheel_link::UNSENT_BYTES_MAX as usize;
 
 pub fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
@@ -85,7 +85,7 @@ impl Path {
         while let Some((_, mut bytes)) = self.backward.pop_front_if(|(at, _)| *at <= self.now) {
             self.sender.on_bytes(self.now, &mut bytes).unwrap();
         }
-        while self.sender.can_transmit() && self.bottleneck.len() < SOCKET_BYTES {
+        while self.sender.can_transmit() && self.bottleneck.len() < SOCKET_BYTES + self.bytes_per_ms {
             self.sender.transmit(self.now, &mut self.bottleneck, drop);
         }
         let sent = self.bottleneck.split_to(self.bytes_per_ms.min(self.bottleneck.len()));

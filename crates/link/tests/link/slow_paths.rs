@@ -51,7 +51,7 @@ fn background_work_keeps_a_share_and_a_reply_has_the_priority_of_its_request() {
 }
 
 #[test]
-fn the_window_grows_to_fill_a_fast_distant_path_and_one_with_a_busy_receiver() {
+fn a_transfer_fills_a_fast_distant_path_and_one_with_a_busy_receiver() {
     for (latency, reads_every) in [(50, 1), (0, 40)] {
         let mut path = path();
         path.bytes_per_ms = 125_000;
@@ -59,7 +59,7 @@ fn the_window_grows_to_fill_a_fast_distant_path_and_one_with_a_busy_receiver() {
         path.reads_every = reads_every;
         path.sender.push(write(1, 50_000_000), Foreground);
         let took = path.wait_for(&write(1, 50_000_000));
-        assert!(took <= ms(1_600), "{took:?} with {latency} ms");
+        assert!(took <= ms(500), "{took:?} with {latency} ms");
     }
 }
 
@@ -70,7 +70,7 @@ fn a_longer_route_does_not_starve_the_link() {
     path.run(ms(100));
     path.latency = ms(150);
     path.sender.push(write(1, 5_000_000), Foreground);
-    assert!(path.wait_for(&write(1, 5_000_000)) <= ms(8_000), "the smallest window would need 90 s");
+    assert!(path.wait_for(&write(1, 5_000_000)) <= ms(2_300));
 }
 
 #[test]

@@ -209,7 +209,7 @@ impl serve::Node for ClientConnection {
 
 /// Generates an ID for a request that has none. Riak's own clients never send one.
 pub(crate) fn new_request_id() -> RequestId {
-    RequestId(runtime::unique())
+    RequestId::anonymous(runtime::unique())
 }
 
 #[cfg(test)]

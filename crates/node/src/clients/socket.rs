@@ -28,7 +28,7 @@ struct State {
 
 impl ClientSocket {
     pub fn new(stream: TcpStream, accepted_at: Instant) -> Self {
-        runtime::limit_unsent(&stream);
+        runtime::limit_unsent(&stream, 128 << 10);
         Self(Arc::new(Mutex::new(State { stream, input_at: accepted_at, is_waiting: false })))
     }
 

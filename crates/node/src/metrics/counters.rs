@@ -158,7 +158,7 @@ impl CounterHistory {
                 update:
                     Update::Coordinate { .. }
                     | Update::CoordinateWithin { .. }
-                    | Update::KeepingNames(_)
+                    | Update::KeepingNames(..)
                     | Update::Merge { .. }
                     | Update::Stamp { .. },
                 ..

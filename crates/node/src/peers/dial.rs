@@ -73,7 +73,7 @@ async fn connect_to(
     let stream =
         with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address.host_and_port())).await?;
     stream.set_nodelay(true).map_err(FrameError::Io)?;
-    runtime::limit_unsent(&stream);
+    runtime::limit_unsent(&stream, cartwheel_link::UNSENT_BYTES_MAX);
     let handshake = async {
         let stream = credentials.tls.connect(stream, &peer.name).await.map_err(HandshakeError::Tls)?;
         let (reader, mut writer) = tokio::io::split(stream);

@@ -33,13 +33,12 @@ pub(crate) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
 /// Limits the unsent data in the socket's buffer. Linux only wakes a writer once a third of the buffer is
 /// free, which can be over a megabyte, so a client on a slow link would look as if it were not reading.
 #[cfg(target_os = "linux")]
-pub(crate) fn limit_unsent(stream: &TcpStream) {
-    const UNSENT_BYTES_MAX: u32 = 128 << 10;
-    _ = SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+pub(crate) fn limit_unsent(stream: &TcpStream, bytes_max: u32) {
+    _ = SockRef::from(stream).set_tcp_notsent_lowat(bytes_max);
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(crate) fn limit_unsent(_: &TcpStream) {}
+pub(crate) fn limit_unsent(_: &TcpStream, _: u32) {}
 
 /// Copies the first received bytes into `buffer` without consuming them. Takes `&mut` because a simulated
 /// connection cannot be shared between threads.

@@ -18,7 +18,7 @@ use tokio::task::{JoinError, JoinHandle};
 /// The maximum simulated time of one step. madsim's timers have a resolution of one millisecond.
 const STEP_MAX: Duration = Duration::from_millis(4);
 
-pub(crate) fn limit_unsent(_: &TcpStream) {}
+pub(crate) fn limit_unsent(_: &TcpStream, _: u32) {}
 
 /// Does nothing. madsim closes the connections of a machine that is killed, and does not support socket
 /// options.

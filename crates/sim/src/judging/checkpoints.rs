@@ -305,7 +305,8 @@ impl Checkpoints {
     }
 }
 
-fn has_begun(requests_begun: &[u64], RequestId(id): RequestId) -> bool {
+fn has_begun(requests_begun: &[u64], request: RequestId) -> bool {
+    let id = if request.is_anonymous() { request.0 ^ RequestId::anonymous(0).0 } else { request.0 };
     requests_begun.get((id >> 64) as usize).is_some_and(|begun| id as u64 <= *begun)
 }
 

@@ -46,7 +46,9 @@ pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Upda
 fn without_size_limit(update: &Update) -> Update {
     match update {
         Update::CoordinateWithin { coordinate, .. } => without_size_limit(coordinate),
-        Update::KeepingNames(change) => Update::KeepingNames(Box::new(without_size_limit(change))),
+        Update::KeepingNames(change, count) => {
+            Update::KeepingNames(Box::new(without_size_limit(change)), *count)
+        }
         other => other.clone(),
     }
 }

@@ -57,6 +57,7 @@ impl Scenario {
         let workload = &mut scenario.further.workload;
         (workload.file, workload.routing, workload.backoff, workload.backoff_max) = Default::default();
         (workload.value_bytes, workload.value_bytes_sigma) = Default::default();
+        (workload.warmup, workload.avoided_nodes, workload.request_ids) = Default::default();
         Ok(scenario.for_application())
     }
 

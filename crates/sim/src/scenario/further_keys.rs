@@ -84,6 +84,12 @@ pub struct FurtherWorkloadKeys {
     pub rate_changes: Option<Vec<RateChange>>,
     /// A CSV or Parquet file to read the requests from.
     pub file: Option<String>,
+    /// The time before which requests and bytes are left out of the figures. They are still checked.
+    pub warmup: Option<Span>,
+    /// The nodes to which clients send no first attempts.
+    pub avoided_nodes: Option<Vec<u32>>,
+    /// Whether requests have IDs, which is the default. Those of Riak's clients have none.
+    pub request_ids: Option<bool>,
     /// Set by [`ScenarioFile::set_requests`].
     #[serde(skip)]
     pub(crate) requests: Option<RequestFile>,
@@ -194,6 +200,9 @@ impl FurtherKeys {
         ("workload", "value_bytes_sigma"),
         ("workload", "rate_changes"),
         ("workload", "file"),
+        ("workload", "warmup"),
+        ("workload", "avoided_nodes"),
+        ("workload", "request_ids"),
         ("clock", "client_offset_max"),
         ("clock", "client_jump_every"),
         ("disk", "slow"),

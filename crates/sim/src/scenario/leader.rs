@@ -128,6 +128,7 @@ impl Scenario {
             ("cluster.siblings_bytes_max", cluster.siblings_bytes_max.is_some()),
             ("cluster.storage_wait_max", is_on(further.storage_wait_max)),
             ("cluster.careful_operators", further.careful_operators == Some(true)),
+            ("workload.warmup", workload.warmup.is_some()),
             ("network.connections", self.has_connections()),
             ("disk.device", self.disk.device.is_some()),
             ("disk.record_bytes_max", self.disk.record_bytes_max != DiskSpec::default().record_bytes_max),

@@ -123,6 +123,7 @@ impl Scenario {
             }
             _ => {}
         }
+        self.check_measurement()?;
         match (backoff, backoff_max) {
             (None, Some(_)) => return wrong("backoff_max", "allowed: only with `backoff`".into()),
             (Some(first), Some(max)) if max < first => {
@@ -132,6 +133,37 @@ impl Scenario {
         }
         self.check_rate_changes()?;
         self.check_slow_disks()
+    }
+
+    fn check_measurement(&self) -> Result<(), (String, String)> {
+        let keys = &self.further.workload;
+        if let Some(warmup) = keys.warmup.filter(|warmup| *warmup >= self.duration) {
+            return Err((
+                "workload.warmup".into(),
+                format!("{warmup}; allowed: less than {} (duration)", self.duration),
+            ));
+        }
+        if keys.request_ids == Some(false) && (self.workload.retries > 0 || self.workload.crash.value() > 0.0)
+        {
+            let reason = "a retry needs an ID; allowed: only with `retries = 0` and without `crash`";
+            return Err(("workload.request_ids".into(), reason.into()));
+        }
+        if keys
+            .avoided_nodes
+            .as_ref()
+            .is_some_and(|avoided| (1..=self.cluster.nodes).all(|node| avoided.contains(&node)))
+        {
+            return Err(("workload.avoided_nodes".into(), "every node; allowed: all but one".into()));
+        }
+        let nodes = 1..=self.cluster.nodes + self.cluster.spares;
+        keys.avoided_nodes.iter().flatten().try_for_each(|node| {
+            check_range(
+                "workload.avoided_nodes",
+                *node,
+                nodes.clone(),
+                Some("cluster.nodes + cluster.spares"),
+            )
+        })
     }
 
     fn check_rate_changes(&self) -> Result<(), (String, String)> {

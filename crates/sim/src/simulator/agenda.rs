@@ -42,37 +42,103 @@ use crate::node_index::NodeIndex;
 ///   properties or N.
 #[derive(Debug)]
 pub(crate) enum Event {
-    Deliver { from: NodeIndex, to: NodeIndex, traffic: Traffic, message: Message },
-    Link { from: NodeIndex, to: NodeIndex },
-    Storage { node: NodeIndex, start: u32, request: StorageRequest },
-    Synced { node: NodeIndex, start: u32 },
-    CancelUpdate { node: NodeIndex, start: u32, ticket: Ticket },
-    Timer { node: NodeIndex, start: u32 },
-    Clock { node: NodeIndex, start: u32, event: ClockEvent },
-    Request { node: NodeIndex, request: Box<ClientRequest> },
-    Response { call: CallId, result: Option<Result<Answer, ClientError>> },
-    Visit { client: usize },
-    ClientCrash { call: CallId },
-    ClientTimeout { call: CallId },
-    ClientRestart { client: usize },
-    Fault { index: usize },
+    Deliver {
+        from: NodeIndex,
+        to: NodeIndex,
+        traffic: Traffic,
+        delta_bytes: Option<std::num::NonZeroU32>,
+        message: Message,
+    },
+    Link {
+        from: NodeIndex,
+        to: NodeIndex,
+    },
+    Storage {
+        node: NodeIndex,
+        start: u32,
+        request: StorageRequest,
+    },
+    Synced {
+        node: NodeIndex,
+        start: u32,
+    },
+    CancelUpdate {
+        node: NodeIndex,
+        start: u32,
+        ticket: Ticket,
+    },
+    Timer {
+        node: NodeIndex,
+        start: u32,
+    },
+    Clock {
+        node: NodeIndex,
+        start: u32,
+        event: ClockEvent,
+    },
+    Request {
+        node: NodeIndex,
+        request: Box<ClientRequest>,
+    },
+    Response {
+        call: CallId,
+        result: Option<Result<Answer, ClientError>>,
+    },
+    Visit {
+        client: usize,
+    },
+    ClientCrash {
+        call: CallId,
+    },
+    ClientTimeout {
+        call: CallId,
+    },
+    ClientRestart {
+        client: usize,
+    },
+    Fault {
+        index: usize,
+    },
     PartOfFault(Origin, Box<Fault>),
     CheckHealing,
     NemesisFault,
-    CoincidingFault { node: NodeIndex, peer: Option<NodeIndex> },
+    CoincidingFault {
+        node: NodeIndex,
+        peer: Option<NodeIndex>,
+    },
     FaultEnd(FaultEnd),
     AllFaultsEnd,
     CheckConvergence,
     CopyDisks,
-    StartOver { node: NodeIndex, start: u32 },
-    Copy { of: NodeIndex, start: u32, event: CopyEvent },
-    MembershipTask { task: usize, attempt: u32 },
-    SettingTask { task: usize },
-    PlanTask { task: usize },
-    Ledger { owner: usize },
+    StartOver {
+        node: NodeIndex,
+        start: u32,
+    },
+    Copy {
+        of: NodeIndex,
+        start: u32,
+        event: CopyEvent,
+    },
+    MembershipTask {
+        task: usize,
+        attempt: u32,
+    },
+    SettingTask {
+        task: usize,
+    },
+    PlanTask {
+        task: usize,
+    },
+    Ledger {
+        owner: usize,
+    },
     BeginListing,
     Application(Box<AppInput>),
-    ContinueListing { node: NodeIndex, start: u32, call: CallId },
+    ContinueListing {
+        node: NodeIndex,
+        start: u32,
+        call: CallId,
+    },
 }
 
 pub(crate) struct Agenda {

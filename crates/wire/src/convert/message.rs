@@ -4,7 +4,7 @@ use std::time::Duration;
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
 use cartwheel_core::id::{NodeId, OpId, StoreId};
-use cartwheel_core::internal::{DotsMessage, LeaseMessage, LinkMessage, Message};
+use cartwheel_core::internal::{DotsMessage, LinkMessage, Message, ReportMessage};
 use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
 use cartwheel_core::message::{
     AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaError, ReplicaMessage,
@@ -35,7 +35,7 @@ impl From<&Message> for proto::Envelope {
             Message::Reap(message) => Conversation::Reap(message.into()),
             Message::Coverage(message) => Conversation::Listing(message.into()),
             Message::Dots(message) => Conversation::Dots(message.into()),
-            Message::Lease(message) => Conversation::Lease(message.into()),
+            Message::Report(message) => Conversation::Lease(message.into()),
             Message::Link(message) => Conversation::Link(message.into()),
             Message::Swim(payload) => Conversation::Swim(payload.clone()),
         };
@@ -55,7 +55,7 @@ impl TryFrom<proto::Envelope> for Message {
             Conversation::Reap(message) => Self::Reap(message.try_into()?),
             Conversation::Listing(message) => Self::Coverage(message.try_into()?),
             Conversation::Dots(message) => Self::Dots(message.try_into()?),
-            Conversation::Lease(message) => Self::Lease(message.try_into()?),
+            Conversation::Lease(message) => Self::Report(message.try_into()?),
             Conversation::Link(message) => Self::Link(message.try_into()?),
             Conversation::Swim(payload) => {
                 check_limit("bytes of a failure-detection message", payload.len(), SWIM_BYTES_MAX)?;
@@ -119,31 +119,37 @@ impl TryFrom<proto::CopyCheck> for DotsMessage {
     }
 }
 
-impl From<&LeaseMessage> for proto::Lease {
-    fn from(message: &LeaseMessage) -> Self {
+impl From<&ReportMessage> for proto::Lease {
+    fn from(message: &ReportMessage) -> Self {
         match *message {
-            LeaseMessage::Ask { op } => Self { op: op.0, body: Some(proto::lease::Body::Ask(())) },
-            LeaseMessage::Grant { op } => Self { op: op.0, body: Some(proto::lease::Body::Grant(())) },
-            LeaseMessage::Report { op, grants_lease, ref lags } => {
+            ReportMessage::Ask { op } => Self { op: op.0, body: Some(proto::lease::Body::Ask(())) },
+            ReportMessage::Grant { op } => Self { op: op.0, body: Some(proto::lease::Body::Grant(())) },
+            ReportMessage::Report { op, has_open_delete, ref lags, put_time } => {
                 let nodes = lags.keys().map(|node| node.0).collect();
                 let lags_ns = lags.values().copied().map(to_nanos).collect();
-                let report = proto::LagReport { grants_lease, nodes, lags_ns };
+                let report =
+                    proto::LagReport { has_open_delete, nodes, lags_ns, put_time_ns: to_nanos(put_time) };
                 Self { op: op.0, body: Some(proto::lease::Body::Report(report)) }
             }
         }
     }
 }
 
-impl TryFrom<proto::Lease> for LeaseMessage {
+impl TryFrom<proto::Lease> for ReportMessage {
     type Error = DecodeError;
     fn try_from(proto::Lease { op, body }: proto::Lease) -> Result<Self> {
         Ok(match choice("lease.body", body)? {
             proto::lease::Body::Ask(()) => Self::Ask { op: OpId(op) },
             proto::lease::Body::Grant(()) => Self::Grant { op: OpId(op) },
-            proto::lease::Body::Report(proto::LagReport { grants_lease, nodes, lags_ns }) => {
+            proto::lease::Body::Report(proto::LagReport { has_open_delete, nodes, lags_ns, put_time_ns }) => {
                 check_limit("nodes that lag", nodes.len(), crate::limits::NODES_MAX)?;
                 let lags = nodes.into_iter().map(NodeId).zip(lags_ns.into_iter().map(Duration::from_nanos));
-                Self::Report { op: OpId(op), grants_lease, lags: lags.collect() }
+                Self::Report {
+                    op: OpId(op),
+                    has_open_delete,
+                    lags: lags.collect(),
+                    put_time: Duration::from_nanos(put_time_ns),
+                }
             }
         })
     }

@@ -6,7 +6,7 @@ use cartwheel_core::version::Siblings;
 
 use super::{
     decode_delta, decode_value, encode_difference, has_large_value, large_values, put_delta,
-    with_large_values, without_large_values,
+    with_large_values, without_values,
 };
 use crate::error::DecodeError;
 use crate::limits::RECORD_BYTES_MAX;
@@ -20,8 +20,11 @@ pub fn encode_record_delta(before: &Record, now: &Record) -> Option<Vec<u8>> {
     if !has_large_value(&now.siblings) || !has_large_value(&before.siblings) {
         return None;
     }
-    let rest =
-        encode_record(&Record { siblings: without_large_values(&now.siblings), ..now.clone() }).ok()?;
+    let rest = encode_record(&Record {
+        siblings: without_values(&now.siblings, cartwheel_core::datatype::DataType::is_large),
+        ..now.clone()
+    })
+    .ok()?;
     let bytes: u64 = large_values(&now.siblings).map(|(_, value)| value.memory_bytes()).sum();
     if rest.len() as u64 + bytes > RECORD_BYTES_MAX as u64 {
         return None;

@@ -13,8 +13,8 @@ use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::version::{Actor, Dot, Siblings};
 
 use super::{
-    decode_delta, decode_value, encode_difference, has_large_value, is_delta, large_values, put_delta,
-    with_large_values, without_large_values,
+    Selector, decode_delta, decode_value, encode_difference, has_large_value, is_delta, put_delta,
+    request_ids, values, with_large_values, without_values,
 };
 use crate::error::DecodeError;
 use crate::large_cache::LargeCache;
@@ -23,6 +23,17 @@ use crate::{decode_input, decode_message, encode_input, encode_message, put_mess
 
 /// The memory limit for the slots of a stream, not counting their largest value.
 pub const BASES_BYTES_MAX: u64 = 64 << 20;
+
+/// The memory that is charged for the slot of a value that is not large. It keeps the number of slots small.
+const SLOT_BYTES_MIN: u64 = 64 << 10;
+
+fn slot_bytes(value: &DataType) -> u64 {
+    if value.is_large() { value.memory_bytes() } else { value.memory_bytes().max(SLOT_BYTES_MIN) }
+}
+
+fn is_large_or_has_ids(value: &DataType) -> bool {
+    value.is_large() || request_ids::has_many(value)
+}
 
 /// Matches the messages that carry a single state, and binds that state.
 macro_rules! message_with {
@@ -56,6 +67,7 @@ pub struct DeltaWriter {
     /// identifies its slot.
     slots: LargeCache<Actor, (u64, Arc<DataType>)>,
     next_slot: u64,
+    is_selected: Selector,
     /// The slots that the reader has yet to be told to free.
     evicted: Vec<u64>,
 }
@@ -78,7 +90,18 @@ impl Default for DeltaWriter {
 impl DeltaWriter {
     /// `bytes_max` must not exceed [`BASES_BYTES_MAX`].
     pub fn with_limit(bytes_max: u64) -> Self {
-        Self { slots: LargeCache::new(bytes_max), next_slot: 0, evicted: Vec::new() }
+        Self {
+            slots: LargeCache::new(bytes_max),
+            next_slot: 0,
+            evicted: Vec::new(),
+            is_selected: DataType::is_large,
+        }
+    }
+
+    /// Also encodes the request IDs of counters as deltas, which releases before 0.1.3 cannot read.
+    #[must_use]
+    pub fn sharing_request_ids(self) -> Self {
+        Self { is_selected: is_large_or_has_ids, ..self }
     }
 
     /// Returns the memory used by the bases. If there are none, the next delta does not depend on earlier
@@ -98,6 +121,16 @@ impl DeltaWriter {
     }
 
     /// Returns whether [`put_message`](Self::put_message) would delta-encode `message`.
+    pub fn writes_delta(&self, message: &Message) -> bool {
+        Self::state_of(message).is_some_and(|state| values(state, self.is_selected).next().is_some())
+    }
+
+    /// Returns whether some writer would delta-encode `message`.
+    pub fn may_use_delta(message: &Message) -> bool {
+        Self::state_of(message).is_some_and(|state| values(state, is_large_or_has_ids).next().is_some())
+    }
+
+    /// Returns whether every writer would delta-encode `message`, because it has a large value.
     pub fn uses_delta(message: &Message) -> bool {
         matches!(message, message_with!(state) if has_large_value(state))
     }
@@ -107,12 +140,16 @@ impl DeltaWriter {
         let mut plan = DeltaPlan::default();
         let message_with!(state) = message else { return plan };
         plan.bytes = state.value_bytes();
-        for (dot, value) in large_values(state) {
+        for (dot, value) in values(state, self.is_selected) {
             plan.bytes -= value.value_bytes();
             let actor = self.actor_of_slot(dot, value);
             match self.slots.get(&actor) {
                 Some((slot, base)) => {
-                    plan.bytes += value.differing_bytes(base);
+                    plan.bytes += if value.is_large() {
+                        value.differing_bytes(base)
+                    } else {
+                        request_ids::encode(value, base).1
+                    };
                     plan.slots.push(*slot);
                 }
                 None => plan.bytes += value.size_bytes(),
@@ -132,7 +169,7 @@ impl DeltaWriter {
         message: &Message,
         is_busy: impl Fn(u64) -> bool,
     ) -> Vec<u64> {
-        if !Self::uses_delta(message) {
+        if !self.writes_delta(message) {
             put_message(out, message);
             return Vec::new();
         }
@@ -156,9 +193,10 @@ impl DeltaWriter {
     }
 
     fn take_values(&mut self, state: &mut Siblings, is_busy: impl Fn(u64) -> bool) -> Vec<proto::LargeValue> {
-        let values =
-            large_values(state).map(|(dot, value)| self.encode_value(dot, value, &is_busy)).collect();
-        *state = without_large_values(state);
+        let values = values(state, self.is_selected)
+            .map(|(dot, value)| self.encode_value(dot, value, &is_busy))
+            .collect();
+        *state = without_values(state, self.is_selected);
         values
     }
 
@@ -175,13 +213,16 @@ impl DeltaWriter {
     ) -> proto::LargeValue {
         let actor = self.actor_of_slot(dot, value);
         let (slot, difference) = match self.slots.get(&actor) {
-            Some((slot, base)) => (*slot, encode_difference(value, base)),
+            Some((slot, base)) if value.is_large() => (*slot, encode_difference(value, base)),
+            Some((slot, base)) => {
+                (*slot, Some(large_value::Form::SharedIds(request_ids::encode(value, base).0)))
+            }
             None => {
                 self.next_slot += 1;
                 (self.next_slot, None)
             }
         };
-        let evicted = self.slots.insert(actor, (slot, Arc::clone(value)), value.memory_bytes());
+        let evicted = self.slots.insert(actor, (slot, Arc::clone(value)), slot_bytes(value));
         self.evicted.extend(evicted.into_iter().map(|(_, (slot, _))| slot));
         proto::LargeValue {
             dot: Some((&dot).into()),

@@ -14,7 +14,7 @@ use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::internal::{
-    Change as RecordChange, DotsMessage, Input, LeaseMessage, LinkMessage, Message, Record, Stamp,
+    Change as RecordChange, DotsMessage, Input, LinkMessage, Message, Record, ReportMessage, Stamp,
     StorageCompletion,
 };
 use cartwheel_core::listing::{
@@ -459,17 +459,18 @@ fn message(g: &mut Gen) -> Message {
     match below(g, 15) {
         14 if any(g) => Message::Dots(DotsMessage::Ask { op: OpId(any(g)), key: key(g) }),
         14 => Message::Dots(DotsMessage::Reply { op: OpId(any(g)), dots: any::<bool>(g).then(|| vector(g)) }),
-        13 if any(g) => Message::Lease(LeaseMessage::Ask { op: OpId(any(g)) }),
+        13 if any(g) => Message::Report(ReportMessage::Ask { op: OpId(any(g)) }),
         13 if any(g) => Message::Link(LinkMessage::InTransit { ops: vec![OpId(any(g)), OpId(any(g))] }),
         13 if any(g) => Message::Link(LinkMessage::Connected(any(g))),
         13 if any(g) => Message::Link(LinkMessage::Refused),
         13 if any(g) => Message::Link(LinkMessage::RoundTrip(Duration::from_nanos(any(g)))),
-        13 if any(g) => Message::Lease(LeaseMessage::Report {
+        13 if any(g) => Message::Report(ReportMessage::Report {
             op: OpId(any(g)),
-            grants_lease: any(g),
+            put_time: Duration::ZERO,
+            has_open_delete: any(g),
             lags: [(NodeId(any(g)), Duration::from_nanos(any(g)))].into(),
         }),
-        13 => Message::Lease(LeaseMessage::Grant { op: OpId(any(g)) }),
+        13 => Message::Report(ReportMessage::Grant { op: OpId(any(g)) }),
         12 => Message::Coverage(listing(g)),
         11 => Message::Swim(Bytes::from(any::<Vec<u8>>(g))),
         7 | 8 => Message::Membership(membership(g)),

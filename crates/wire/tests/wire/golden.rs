@@ -10,7 +10,7 @@ use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
-use cartwheel_core::internal::{DotsMessage, LeaseMessage, LinkMessage, Message, Record};
+use cartwheel_core::internal::{DotsMessage, LinkMessage, Message, Record, ReportMessage};
 use cartwheel_core::listing::{Entry, EntryPage, ListingMessage, Query, Refusal, Scan, Span};
 use cartwheel_core::membership::{
     Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue,
@@ -519,11 +519,11 @@ fn dots() {
 #[test]
 fn leases() {
     let op = OpId(5);
-    assert_message(Message::Lease(LeaseMessage::Ask { op }), "4a0b0905000000000000001200");
-    assert_message(Message::Lease(LeaseMessage::Grant { op }), "4a0b0905000000000000001a00");
+    assert_message(Message::Report(ReportMessage::Ask { op }), "4a0b0905000000000000001200");
+    assert_message(Message::Report(ReportMessage::Grant { op }), "4a0b0905000000000000001a00");
     let lags = [(NodeId(2), Duration::from_nanos(3))].into();
     assert_message(
-        Message::Lease(LeaseMessage::Report { op, grants_lease: true, lags }),
+        Message::Report(ReportMessage::Report { op, put_time: Duration::ZERO, has_open_delete: true, lags }),
         "4a1a090500000000000000220f0801120802000000000000001a0103",
     );
     assert_message(Message::Link(LinkMessage::InTransit { ops: vec![op] }), "520c0a0a0a080500000000000000");

@@ -30,15 +30,17 @@ fn next_list(node: &mut TestNode, exchanges: &mut Exchanges) -> Vec<Leaf> {
         }
         for (_, message) in node.take_sent() {
             if let Message::Replica(ReplicaMessage::Read { op, .. }) = message {
-                node.run(|cx| exchanges.on_read_reply(cx, op, Ok(Siblings::default())));
+                node.run(|cx| {
+                    exchanges.on_read_reply(cx, running(&exchanges).0, op, Ok(Siblings::default()))
+                });
             }
         }
     }
 }
 
 fn running(exchanges: &Exchanges) -> (OpId, NodeId) {
-    let exchange = exchanges.running.as_ref().expect("an exchange is running");
-    (exchange.op, exchange.peer)
+    let (op, exchange) = exchanges.running.first_key_value().expect("an exchange is running");
+    (*op, exchange.peer)
 }
 
 fn take_question(node: &mut TestNode) -> OpId {
@@ -57,7 +59,7 @@ fn take_question(node: &mut TestNode) -> OpId {
 
 fn answer_list(node: &mut TestNode, exchanges: &mut Exchanges, leaves: Vec<Leaf>, count: usize) {
     let (op, peer) = running(exchanges);
-    let partition = exchanges.running.as_ref().map(|exchange| exchange.partition);
+    let partition = exchanges.running.values().next().map(|exchange| exchange.partition);
     let all = (0_u32..).map(|number| Key::new(b"carts", &number.to_be_bytes()));
     let keys = all.filter(|key| Some(node.partition(key)) == partition).take(count).collect();
     node.run(|cx| exchanges.on_keys(cx, op, leaves, Ok(Vec::new())));
@@ -89,11 +91,12 @@ fn an_exchange_pauses_three_times_as_long_as_its_last_step_took_while_clients_se
     node.run(|cx| exchanges.on_timer(cx));
     let leaves = next_list(&mut node, &mut exchanges);
     node.advance(Duration::from_millis(2));
-    node.run(|cx| cx.foreground_request());
+    node.run(|cx| (0..100).for_each(|_| cx.foreground_request()));
     answer_list(&mut node, &mut exchanges, leaves, 0);
     assert_eq!((node.take_storage_ops(), node.next_timer()), (Vec::new(), Some(Duration::from_millis(6))));
-    assert_eq!(node.take_timer(), Timer::AntiEntropy);
-    node.run(|cx| exchanges.on_timer(cx));
+    let (op, _) = running(&exchanges);
+    assert_eq!(node.take_timer(), Timer::Exchange(op));
+    node.run(|cx| exchanges.on_exchange_timer(cx, op));
     assert!(matches!(node.take_storage_ops()[..], [StorageOp::LeafKeys { .. }]));
 }
 
@@ -137,7 +140,7 @@ fn large_values_are_repaired_a_few_at_a_time() {
             }
             for op in reads {
                 let value = siblings(value_bytes);
-                node.run(|cx| exchanges.on_read_reply(cx, op, Ok(value)));
+                node.run(|cx| exchanges.on_read_reply(cx, running(&exchanges).0, op, Ok(value)));
                 node.run(|cx| exchanges.on_merged(cx, exchange, Ok(())));
                 node.take_storage_ops();
             }
@@ -156,13 +159,13 @@ fn a_repair_without_progress_doubles_the_next_timeout() {
     let mut timeouts_taken = Vec::new();
     while timeouts_taken.len() < 3 {
         node.run(|cx| exchanges.on_timer(cx));
-        let pair = exchanges.running.as_ref().map(|exchange| (exchange.partition, exchange.peer));
+        let pair = exchanges.running.values().next().map(|exchange| (exchange.partition, exchange.peer));
         let leaves = next_list(&mut node, &mut exchanges);
         answer_list(&mut node, &mut exchanges, leaves, 1);
         _ = (node.take_sent(), node.take_storage_ops());
         let timeouts = (1..).find(|_| {
-            node.run(|cx| exchanges.on_timer(cx));
-            exchanges.running.is_none()
+            node.run(|cx| exchanges.on_exchange_timer(cx, running(&exchanges).0));
+            exchanges.running.is_empty()
         });
         if *first.get_or_insert(pair) == pair {
             timeouts_taken.extend(timeouts);
@@ -189,7 +192,7 @@ fn answer_reads(node: &mut TestNode, exchanges: &mut Exchanges, own: Siblings, t
     let read = node.take_sent().iter().find_map(read_op).expect("a read");
     let Some(StorageOp::Read { key }) = node.take_storage_ops().pop() else { panic!("no local read") };
     node.run(|cx| exchanges.on_local_read(cx, exchange, key, Ok(own)));
-    node.run(|cx| exchanges.on_read_reply(cx, read, Ok(theirs)));
+    node.run(|cx| exchanges.on_read_reply(cx, running(&exchanges).0, read, Ok(theirs)));
 }
 
 #[test]
@@ -207,7 +210,7 @@ fn a_peer_whose_store_has_failed_gets_no_more_values_in_that_exchange() {
         let (mut node, mut exchanges) = repairing_node();
         answer_reads(&mut node, &mut exchanges, siblings(10), Siblings::default());
         let (_, write) = node.take_ops()[0];
-        node.run(|cx| exchanges.on_write_reply(cx, write, result));
+        node.run(|cx| exchanges.on_write_reply(cx, running(&exchanges).0, write, result));
         answer_reads(&mut node, &mut exchanges, siblings(10), Siblings::default());
         assert_eq!(node.take_sent().len(), later_writes);
     }

@@ -33,9 +33,13 @@ pub(super) struct Digests {
 
 impl Digests {
     /// Chooses the source of the full state among `homes`.
-    pub fn new(cx: &Cx, key: &Key, mut homes: impl Iterator<Item = NodeId> + Clone) -> Self {
+    pub fn new(cx: &Cx, key: &Key, homes: impl Iterator<Item = NodeId> + Clone) -> Self {
         let reads_own_copy = homes.clone().any(|home| home == cx.me()) && cx.admits_read(key);
-        let source = homes.find(|home| !reads_own_copy && *home != cx.me() && !cx.env.is_unavailable(*home));
+        let mut sources: Vec<NodeId> = homes
+            .filter(|home| !reads_own_copy && *home != cx.me() && !cx.env.is_unavailable(*home))
+            .collect();
+        cx.sort_by_speed(&mut sources);
+        let source = sources.first().copied();
         Self { source, state_wait: STATE_WAIT_MIN, timer_at: None }
     }
 
@@ -64,7 +68,7 @@ impl Gets {
         let get = self.running.get_mut(&op)?;
         let now = cx.time();
         if let Some(sent_at) = get.pending_since(from) {
-            cx.foreground_access(sent_at);
+            cx.foreground_access(from, sent_at);
             cx.env.read_planner.add_latency(from, Some(now.since(sent_at)));
         }
         let read = get.reads.iter_mut().find(|read| read.node == from && read.is_pending())?;

@@ -85,7 +85,7 @@ impl Get {
         cx.env.read_planner.end_read(now, op, from, outcome);
         match (sent_at, result) {
             (Some(sent_at), Err(ReplicaError::Overloaded)) => cx.foreground_failure(sent_at),
-            (Some(sent_at), _) => cx.foreground_access(sent_at),
+            (Some(sent_at), _) => cx.foreground_access(from, sent_at),
             (None, _) => {}
         }
     }

@@ -33,11 +33,12 @@ impl ReplicaRead {
 
     /// Returns whether the node has ignored a ping: the failure detector's, or the one that this get sent
     /// after the replica timeout.
-    fn is_unreachable(&self, cx: &Cx) -> bool {
+    pub(super) fn is_unreachable(&self, cx: &Cx) -> bool {
         let age = cx.time().since(self.sent_at);
         self.node != cx.me()
             && !cx.is_rejoining()
-            && ((age >= 2 * cx.env.config.replica_timeout && cx.silence_of(self.node) >= age)
+            && ((age >= 2 * cx.env.config.replica_timeout + cx.patience_with(self.node)
+                && cx.silence_of(self.node) >= age)
                 || cx.env.liveness.ignores_pings(self.node)
                 || cx.env.cluster.is_gone(self.node))
     }

@@ -3,7 +3,7 @@
 use super::replica_read::ReplicaRead;
 use super::{Get, GetCaller};
 use crate::coordinator::quorum::Role;
-use crate::coordinator::{Leases, ReadPurpose};
+use crate::coordinator::{ReadPurpose, Reports};
 use crate::cx::Cx;
 use crate::id::OpId;
 
@@ -13,17 +13,17 @@ impl Get {
         matches!(&self.caller, Some(GetCaller::Put(put)) if matches!(put.purpose, ReadPurpose::CatchUp { .. }))
     }
 
-    /// Returns whether the read before an update may have missed an acknowledged delete. Without leases, any
+    /// Returns whether the read before an update may have missed an acknowledged delete. In doubt, any
     /// homes can have missed one under a sloppy quorum, so it needs all of them and the first fallback.
     pub(super) fn may_miss_delete(&self, cx: &Cx) -> bool {
         self.is_read_before_update()
-            && !(self.has_leases(cx)
+            && !(self.majority_suffices(cx)
                 && self.reads.iter().any(|read| read.node == cx.me() && read.state().is_some())
                 && 2 * self.intact_homes(cx) >= usize::from(cx.props_of_get(&self.key).n))
     }
 
-    pub(super) fn has_leases(&self, cx: &Cx) -> bool {
-        self.has_asked_as_home(cx.me()) && cx.env.cluster.ring.phase().is_none() && Leases::are_held(cx)
+    pub(super) fn majority_suffices(&self, cx: &Cx) -> bool {
+        self.has_asked_as_home(cx.me()) && Reports::majority_suffices(cx)
     }
 
     /// Asks all homes if the quorum depends on a fallback, or on a home that has lost its disk. Their copies
@@ -33,9 +33,11 @@ impl Get {
             return false;
         }
         self.send_all_delayed_reads(cx, op);
-        let is_patient = (self.has_late_reply() || cx.is_rejoining()) && !self.must_settle(cx);
+        let is_slow = |read: &ReplicaRead| {
+            read.may_reply_late(cx) && (self.has_late_reply() || !read.is_unreachable(cx))
+        };
         let mut homes = self.reads.iter().filter(|read| read.role == Role::Home);
-        homes.any(|read| read.may_reply(cx) || (is_patient && read.may_reply_late(cx)))
+        homes.any(|read| read.may_reply(cx) || (is_slow(read) && !self.must_settle(cx)))
     }
 
     /// Returns whether the quorum is met, but only with fallbacks or homes that have lost their disks.

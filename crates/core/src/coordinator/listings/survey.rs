@@ -1,9 +1,9 @@
-//! The first step of a listing: finding out which nodes are [behind](crate::coordinator::leases).
+//! The first step of a listing: finding out which nodes are [behind](crate::coordinator::reports).
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::coordinator::leases::{Lags, Leases, raise_lag};
+use crate::coordinator::reports::{Lags, Reports, raise_lag};
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId};
 use crate::membership::Feature;
@@ -41,7 +41,7 @@ impl Survey {
         }
         let replica_timeout = cx.env.config.replica_timeout;
         let waited = cx.time().since(self.began_at);
-        let report_of = |peer| Leases::lags_reported_by(cx, peer, waited + 4 * replica_timeout);
+        let report_of = |peer| Reports::lags_reported_by(cx, peer, waited + 4 * replica_timeout);
         let silent: Vec<NodeId> = cx.active_peers().filter(|peer| report_of(*peer).is_none()).collect();
         // Members that are down acknowledge no writes, and the client could not ask them either.
         let unreachable = silent.iter().filter(|peer| !cx.env.liveness.refuses_connections(**peer)).count();

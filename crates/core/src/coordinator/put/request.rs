@@ -8,6 +8,7 @@ use crate::compat::context_time::ExpiryCutoff;
 use crate::coordinator::quorum::Needs;
 use crate::coordinator::{Caller, answer_caller};
 use crate::cx::Cx;
+use crate::datatype::counter::{KEPT_REQUESTS_MAX, REQUESTS_MAX};
 use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::internal::Update;
@@ -171,16 +172,25 @@ impl PutRequest {
             None => coordinate,
         };
         let is_change = matches!(self.write.value, WriteContent::Changed(_));
-        // A member that does not answer may have counted the same requests, so counters must keep their IDs.
-        // So may the homes of a fallback: they store no hints for it, so their leases prove nothing. Members
-        // that predate leases cannot read that many IDs.
-        let is_fallback = hint_home.is_some() && cx.env.cluster.has_feature(Feature::Leases);
-        if is_change && (is_fallback || cx.env.leases.is_out_of_touch()) {
-            Update::KeepingNames(Box::new(limited))
-        } else {
-            limited
+        match is_change.then(|| request_ids_to_keep(cx, hint_home)).flatten() {
+            Some(count) => Update::KeepingNames(Box::new(limited), count),
+            None => limited,
         }
     }
+}
+
+/// Returns how many request IDs a count must keep, if a member that is out of touch may have counted the same
+/// requests. Members without [`Feature::Leases`] could not read that many.
+fn request_ids_to_keep(cx: &Cx, hint_home: Option<NodeId>) -> Option<usize> {
+    // The homes store no hints for a fallback, so their reports prove nothing.
+    if hint_home.is_some() && cx.env.cluster.has_feature(Feature::Leases) {
+        return Some(KEPT_REQUESTS_MAX);
+    }
+    // A process that has ended counts nothing more. So the IDs just before and after its end are enough, beside
+    // the latest ones.
+    let needed_for =
+        |peer| if cx.env.liveness.refuses_connections(peer) { 3 * REQUESTS_MAX } else { KEPT_REQUESTS_MAX };
+    cx.env.reports.out_of_touch(cx.me()).map(needed_for).max()
 }
 
 /// Returns the length to which the causal history of a write is pruned.

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::overlap::Delete;
+use super::overlap::deletes_data_type;
 use super::slots::Slots;
 use super::timeouts::{Backoff, LocalWrite};
 use super::{PutRequest, answer_caller};
@@ -37,12 +37,12 @@ pub(super) struct Put {
     /// The dot of an earlier attempt of the same request.
     pub earlier_dot: Option<Dot>,
     pub local_write: LocalWrite,
-    /// `None` unless the write removes something that a stale replica could bring back.
-    pub delete: Option<Delete>,
+    /// Whether the write removes something that a change on a stale replica would bring back.
+    pub deletes_data_type: bool,
     /// Whether the put was restarted in order to assign a fallback to a different home.
     pub has_moved_fallback: bool,
     pub started_at: Instant,
-    /// When fallbacks completed W, if they did.
+    /// When W was met, if too few homes had the write then.
     pub met_sloppily_at: Option<Instant>,
     /// When the state was last sent to other nodes.
     pub sent_at: Instant,
@@ -105,7 +105,7 @@ impl Put {
         let put = Self {
             identity,
             policy,
-            delete: Delete::of(cx, &request.write, &request.key, policy),
+            deletes_data_type: deletes_data_type(cx, &request.write, &request.key, policy),
             ring: cx.env.cluster.ring.version(),
             callers,
             tally: if placement.joint.is_some() {

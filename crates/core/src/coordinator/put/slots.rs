@@ -187,6 +187,18 @@ impl Slots {
         missing.min(replacements)
     }
 
+    /// Returns how many more homes must store the write until a majority of each set has it.
+    pub fn homes_missing_for_majority(&self) -> usize {
+        let [first, second] = [HomeSet::Second, HomeSet::First].map(|other_set| {
+            let homes = self.slots.iter().filter(|slot| slot.sets != other_set);
+            let count = homes.clone().count();
+            (count / 2 + 1)
+                .min(count)
+                .saturating_sub(homes.filter(|slot| slot.voter == Some(slot.home)).count())
+        });
+        first.max(second)
+    }
+
     pub fn is_home(&self, node: NodeId) -> bool {
         self.slots.iter().any(|slot| slot.home == node)
     }

@@ -65,7 +65,9 @@ fn finish_update(
     left: Option<&Siblings>,
 ) {
     let change = left.map(changed);
-    node.run(|cx| hints.on_delete_result(cx, HOME, key.clone(), sent.digest(), change.as_ref()));
+    node.run(|cx| {
+        hints.on_delete_result(cx, HOME, key.clone(), sent.digest(), cx.last_ticket(), change.as_ref())
+    });
 }
 
 /// Delivers a page with one key. n2 acknowledges it, and the disk reports that the record has the state
@@ -328,7 +330,7 @@ fn a_pass_pauses_three_times_as_long_as_its_last_page_took_while_clients_send_re
     store_hints(&mut node, &mut hints, &hinted);
     begin_pass(&mut node, &mut hints);
     node.advance(Duration::from_millis(2));
-    node.run(|cx| cx.foreground_request());
+    node.run(|cx| (0..100).for_each(|_| cx.foreground_request()));
     deliver_one(&mut node, &mut hints, &hinted[0], Some(&hinted[0].1));
     assert_eq!((take_scan(&mut node), node.next_timer()), (None, Some(Duration::from_millis(6))));
     assert_eq!(begin_pass(&mut node, &mut hints), (Some(hinted[0].0.clone()), 1));

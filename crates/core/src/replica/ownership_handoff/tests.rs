@@ -322,7 +322,7 @@ fn a_pass_pauses_three_times_as_long_as_its_last_page_took_while_clients_send_re
     node.run(|cx| handoff.schedule_check(cx, partition));
     begin_pass(&mut node, &mut handoff, partition);
     node.advance(Duration::from_millis(2));
-    node.run(|cx| cx.foreground_request());
+    node.run(|cx| (0..100).for_each(|_| cx.foreground_request()));
     receive_page(&mut node, &mut handoff, partition, &[], Some(first.clone()));
     assert_eq!((take_scan(&mut node, partition), node.next_timer()), (None, Some(Duration::from_millis(6))));
     assert_eq!(begin_pass(&mut node, &mut handoff, partition).0, Some(first));

@@ -9,9 +9,9 @@ use crate::membership::Cluster;
 use crate::ring::Token;
 use crate::time::Instant;
 
-/// The number of rounds that a node remembers per member. A round takes a round trip, so the floor only
-/// affects writes that are delayed by about this many round trips.
-const ROUNDS_PER_MEMBER: usize = 32;
+/// The number of rounds that a node remembers per member. The floor only affects writes that are delayed by
+/// at least eight round trips.
+const ROUNDS_PER_MEMBER: usize = 8 * super::ROUNDS_MAX;
 
 /// The lowest fence with which this node accepts a write of each key.
 ///

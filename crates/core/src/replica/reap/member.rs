@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use super::{REAP_BATCH_MAX, Reaper};
+use super::{REAP_BATCH_MAX, ROUNDS_MAX, Reaper};
 use crate::cx::Cx;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
@@ -31,7 +31,12 @@ impl Reaper {
     pub fn on_ask(&mut self, cx: &Cx, from: NodeId, op: OpId, keys: Vec<(Key, Digest)>, fence: u64) {
         let is_same = |waiter: &Waiter| matches!(waiter, Waiter::ReapAnswer { from: asker, op: round, .. } if *asker == from && *round == op);
         if keys.len() <= REAP_BATCH_MAX && !cx.env.pending_storage.waiters().any(is_same) {
-            self.questions.insert(from, Question { op, keys, fence });
+            let questions = self.questions.entry(from).or_default();
+            questions.retain(|question| question.op != op);
+            if questions.len() == ROUNDS_MAX {
+                questions.remove(0);
+            }
+            questions.push(Question { op, keys, fence });
         }
     }
 
@@ -63,7 +68,7 @@ impl Reaper {
         if self.questions.is_empty() {
             return;
         }
-        if let Some(own) = self.questions.get(&cx.me()) {
+        for own in self.questions.get(&cx.me()).into_iter().flatten() {
             gossip.raise_fence(cx, own.fence);
         }
         if self.store_keeps_up(cx) {
@@ -89,7 +94,15 @@ impl Reaper {
 
     /// Asks the store for the keys of each question whose fence `is_saved`.
     pub(super) fn read_for_questions(&mut self, cx: &mut Cx, is_saved: impl Fn(u64) -> bool) {
-        let ready = self.questions.extract_if(.., |_, question| is_saved(question.fence));
+        let mut ready = Vec::new();
+        self.questions.retain(|from, questions| {
+            ready.extend(
+                questions
+                    .extract_if(.., |question| is_saved(question.fence))
+                    .map(|question| (*from, question)),
+            );
+            !questions.is_empty()
+        });
         for (from, Question { op, keys, fence }) in ready {
             cx.startup.on_fence_agreed(fence);
             let names: Vec<Key> = keys.iter().map(|(key, _)| key.clone()).collect();
@@ -140,7 +153,7 @@ impl Reaper {
     pub(super) fn start_updates(&mut self, cx: &mut Cx) {
         while !self.updates.is_empty()
             && cx.storage_has_room()
-            && (self.updates_running == 0 || cx.env.pending_storage.updates.room_for_background() > 0)
+            && cx.room_for_cleanup(self.updates_running) > 0
             && let Some((key, update, waiter)) = self.updates.pop_front()
         {
             self.updates_running += 1;

@@ -8,14 +8,14 @@
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Reaper, Stamp};
+use super::{Reaper, Stamp, is_old};
 use crate::cx::Cx;
 use crate::internal::{Change, Update};
 use crate::key::Key;
 use crate::membership::Feature;
 use crate::pending_storage::Waiter;
 use crate::ring::RingVersion;
-use crate::version::{Siblings, Version};
+use crate::version::Siblings;
 
 /// The number of rounds before a retention timestamp is set. No disk with a higher fence than those of the
 /// second round has an older version of the key. In the third, all members save such a fence, so every copy
@@ -53,12 +53,8 @@ impl Reaper {
     ) {
         let Some(retention) = records.first().and_then(|_| in_force(cx)) else { return };
         let time = cx.cluster_time();
-        let two_rounds_us = 2 * reap_after.as_micros() as u64;
-        let is_old = |version: &Version| {
-            version.expiry.time().unwrap_or(version.written_at).0.abs_diff(time.for_reads.0) >= two_rounds_us
-        };
         for (key, siblings) in records {
-            if siblings.versions().iter().all(is_old) {
+            if is_old(&siblings, time.for_reads, reap_after) {
                 self.stamp(cx, key, Stamp::new(siblings.digest(), 0, time.for_writes, retention), u64::MAX);
             }
         }

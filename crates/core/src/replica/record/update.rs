@@ -14,7 +14,7 @@ use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::limits::Limits;
 use crate::time::WallTime;
-use crate::version::{Actor, Digest, Dot, Policy, Siblings};
+use crate::version::{Actor, Digest, Dot, Policy, Siblings, Value};
 
 /// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each
 /// request.
@@ -70,9 +70,9 @@ pub enum Update {
     /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least
     /// `valid_from` stays, and only adopts the new retention period.
     Stamp { stamp: Stamp, valid_from: u64 },
-    /// Applies a data type operation without letting its counters forget any request IDs, because an
+    /// Applies a data type operation while each of its counts keeps up to this many request IDs, because an
     /// unreachable node may have counted the same requests.
-    KeepingNames(Box<Update>),
+    KeepingNames(Box<Update>, usize),
 }
 
 /// Recordings contain hashes of outputs, so `Stamp` hashes like its released form, and the other released
@@ -105,7 +105,7 @@ impl Hash for Update {
             }
             Self::Expire { now, policy } => (9_isize, now, policy).hash(state),
             Self::Stamp { stamp, valid_from } => to_merge(*stamp, *valid_from).hash(state),
-            Self::KeepingNames(change) => (20_isize, change).hash(state),
+            Self::KeepingNames(change, _) => (20_isize, change).hash(state),
         }
     }
 }
@@ -165,7 +165,7 @@ impl Update {
     pub fn value_bytes(&self) -> u64 {
         match self {
             Self::Coordinate { write, .. } => write.value.value_bytes(),
-            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate) => {
+            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
                 coordinate.value_bytes()
             }
             Self::Merge { siblings, .. } | Self::Salvage { siblings, .. } => siblings.value_bytes(),
@@ -257,8 +257,8 @@ impl Update {
                 record.merge(siblings, *policy);
                 is_kept = record != Record::default();
             }
-            Self::KeepingNames(change) => {
-                return change.apply_within(stored, &Limits { keeps_names: true, ..*limits });
+            Self::KeepingNames(change, count) => {
+                return change.apply_within(stored, &Limits { kept_names: Some(*count), ..*limits });
             }
             Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
                 return coordinate.apply_up_to(*siblings_bytes_max, stored, limits);
@@ -283,10 +283,35 @@ impl Update {
         Ok((updated, change))
     }
 
+    /// Returns the homes for which this update stores a hint.
+    pub(crate) fn hinted_homes(&self) -> &[NodeId] {
+        match self {
+            Self::Coordinate { owed, .. } | Self::Merge { owed, .. } => owed.as_slice(),
+            Self::Owe { home } => core::slice::from_ref(home),
+            Self::Redirect { to, .. } => to,
+            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
+                coordinate.hinted_homes()
+            }
+            _ => &[],
+        }
+    }
+
+    /// Returns whether this update stores a tombstone, or a value that will become one.
+    pub(crate) fn needs_reaping(&self) -> bool {
+        match self {
+            Self::Merge { siblings, .. } => !siblings.is_found() || siblings.next_expiry().time().is_some(),
+            _ => self
+                .write()
+                .is_some_and(|write| write.expiry.time().is_some() || write.value == Value::Tombstone.into()),
+        }
+    }
+
     pub fn write(&self) -> Option<&Arc<Write>> {
         match self {
             Self::Coordinate { write, .. } => Some(write),
-            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate) => coordinate.write(),
+            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
+                coordinate.write()
+            }
             _ => None,
         }
     }

@@ -72,7 +72,7 @@ pub fn message(from: u64, to: u64, message: &Message, lost: bool) -> Option<Stri
         | Message::Membership(_)
         | Message::Swim(_)
         | Message::Liveness(_)
-        | Message::Lease(_)
+        | Message::Report(_)
         | Message::Dots(_)
         | Message::Link(_) => {
             return None;

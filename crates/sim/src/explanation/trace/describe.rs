@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::{OpId, RequestId};
-use cartwheel_core::internal::{Change, DotsMessage, Event, Input, LeaseMessage, Message, Output, Update};
+use cartwheel_core::internal::{Change, DotsMessage, Event, Input, Message, Output, ReportMessage, Update};
 use cartwheel_core::listing::{ListingMessage, ListingOp, ListingReply, Part, Query};
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
@@ -174,7 +174,7 @@ fn action(update: &Update, truth: &Truth) -> String {
             WriteContent::Value(Value::DataType(value)) => format!("coordinates {}", datatype::value(value)),
             WriteContent::Changed(mutation) => format!("coordinates {}", datatype::change(&mutation.op)),
         },
-        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) => {
+        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) => {
             action(coordinate, truth)
         }
         Update::Stamp { .. } => "timestamps the tombstone".into(),
@@ -324,14 +324,14 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
             (MessagePurpose::Replica, (MessageKind::DotsReply, Vec::new(), text))
         }
         Message::Link(_) => membership(MessageKind::LinkReport, "I am slow, not dead".into()),
-        Message::Lease(LeaseMessage::Ask { .. }) => {
+        Message::Report(ReportMessage::Ask { .. }) => {
             membership(MessageKind::LeaseAsk, "who has missed a write?".into())
         }
-        Message::Lease(LeaseMessage::Report { lags, .. }) => {
+        Message::Report(ReportMessage::Report { lags, .. }) => {
             let nodes = Vec::from_iter(lags.keys().map(ToString::to_string));
             membership(MessageKind::LeaseGrant, format!("behind: [{}]", nodes.join(", ")))
         }
-        Message::Lease(LeaseMessage::Grant { .. }) => {
+        Message::Report(ReportMessage::Grant { .. }) => {
             membership(MessageKind::LeaseGrant, "you have missed none".into())
         }
         Message::Liveness(LivenessMessage::Ping) => membership(MessageKind::Ping, String::new()),

@@ -229,7 +229,9 @@ fn policy(update: &Update) -> Policy {
         Update::Coordinate { policy, .. } | Update::Merge { policy, .. } | Update::Salvage { policy, .. } => {
             *policy
         }
-        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) => policy(coordinate),
+        Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) => {
+            policy(coordinate)
+        }
         _ => Policy::KeepSiblings,
     }
 }

@@ -20,7 +20,7 @@ use crate::node_index::NodeIndex;
 const OVERHEAD_BYTES: u64 = 64;
 /// The queueing delay that a link may always cause.
 const DELAY_NS: u64 = 50_000_000;
-/// The factor by which the send window may overshoot while it adapts.
+/// The factor that allows for the socket's buffer, the current chunk, and the share of large messages.
 const OVERSHOOT: u64 = 4;
 
 /// Watches one link.
@@ -56,7 +56,7 @@ impl LinkOracle {
             return None;
         }
         // A delta of a large set may or may not count as small.
-        let is_delta = DeltaWriter::uses_delta(message);
+        let is_delta = DeltaWriter::may_use_delta(message);
         let bytes = if is_delta { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
         if bytes > self.limits.small_bytes_max {
             return None;

@@ -29,7 +29,7 @@ impl Oracle {
         before: &Siblings,
         change: &Change,
     ) {
-        if let Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate) = update {
+        if let Update::CoordinateWithin { coordinate, .. } | Update::KeepingNames(coordinate, _) = update {
             return self.on_update(snapshot, node, key, coordinate, before, change);
         }
         if update.write().is_some() {
@@ -56,7 +56,7 @@ impl Oracle {
                     change,
                 );
             }
-            Update::CoordinateWithin { .. } | Update::KeepingNames(_) => {
+            Update::CoordinateWithin { .. } | Update::KeepingNames(..) => {
                 unreachable!("the update is unwrapped")
             }
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {

@@ -1,7 +1,7 @@
 //! Classification of messages, for deriving their random numbers.
 
 use cartwheel_core::id::OpId;
-use cartwheel_core::internal::{DotsMessage, LeaseMessage, Message};
+use cartwheel_core::internal::{DotsMessage, Message, ReportMessage};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
@@ -41,8 +41,8 @@ pub fn classify(message: &Message) -> (u8, Role) {
         Message::Swim(_) => (70, Role::OneWay),
         Message::Coverage(ListingMessage::Ask { op, .. }) => (80, Role::Request(*op, Subject::NONE)),
         Message::Coverage(ListingMessage::Answer { op, .. }) => (81, Role::FinalReply(*op)),
-        Message::Lease(LeaseMessage::Ask { .. }) => (90, Role::OneWay),
-        Message::Lease(LeaseMessage::Grant { .. } | LeaseMessage::Report { .. }) => (91, Role::OneWay),
+        Message::Report(ReportMessage::Ask { .. }) => (90, Role::OneWay),
+        Message::Report(ReportMessage::Grant { .. } | ReportMessage::Report { .. }) => (91, Role::OneWay),
         Message::Link(_) => (100, Role::OneWay),
         Message::Dots(DotsMessage::Ask { op, .. }) => (110, Role::Request(*op, Subject::NONE)),
         Message::Dots(DotsMessage::Reply { op, .. }) => (111, Role::FinalReply(*op)),

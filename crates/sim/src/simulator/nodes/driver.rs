@@ -96,7 +96,13 @@ impl Simulator<'_> {
     }
 
     #[inline(always)]
-    pub fn deliver(&mut self, (from, to): (NodeIndex, NodeIndex), traffic: Traffic, mut message: Message) {
+    pub fn deliver(
+        &mut self,
+        (from, to): (NodeIndex, NodeIndex),
+        traffic: Traffic,
+        delta_bytes: Option<std::num::NonZeroU32>,
+        mut message: Message,
+    ) {
         if DeltaWriter::uses_delta(&message) && self.nodes.links.is_none() {
             let starts = [from, to].map(|node| self.nodes[node].starts);
             self.nodes[to].connections.carry(from, starts, &mut message);
@@ -105,7 +111,7 @@ impl Simulator<'_> {
         self.report_attached_load(from, to, &message);
         let bytes_before = self.meter.bytes_received();
         self.handle(to, Input::Peer { from: from.id(), message });
-        self.meter.on_delivery(traffic, bytes_before);
+        self.meter.on_delivery(self.agenda.now(), traffic, bytes_before, delta_bytes);
         self.ask_for_missing_time(to, from);
         if traffic == Traffic::Gossip {
             self.meter.measure_spread(self.agenda.now(), &self.nodes);
@@ -236,11 +242,14 @@ impl Simulator<'_> {
             recorder.record_send(snapshot, from, to, traffic, message, arrivals);
         });
         if let Some(second) = second {
-            self.agenda.schedule(second, Event::Deliver { from, to, traffic, message: message.clone() });
+            self.agenda.schedule(
+                second,
+                Event::Deliver { from, to, traffic, delta_bytes: None, message: message.clone() },
+            );
         }
         if let Some(first) = first {
             let message = mem::replace(message, Message::Liveness(LivenessMessage::Ping));
-            self.agenda.schedule(first, Event::Deliver { from, to, traffic, message });
+            self.agenda.schedule(first, Event::Deliver { from, to, traffic, delta_bytes: None, message });
         }
     }
 

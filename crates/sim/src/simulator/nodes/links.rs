@@ -3,6 +3,7 @@
 mod pipe;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::num::NonZeroU32;
 use std::ops::Range;
 
 use bytes::BytesMut;
@@ -61,6 +62,8 @@ struct Connection {
     receiver: Receiver,
     forward: Pipe,
     backward: Pipe,
+    /// When few enough bytes are unsent for the socket to take more.
+    writable_ns: u64,
     /// The messages fully written to `forward`, in order.
     written: VecDeque<Tracked>,
 }
@@ -79,7 +82,7 @@ struct Tracked {
 impl Links {
     pub fn of(scenario: &Scenario) -> Option<Self> {
         let keys = &scenario.further.network;
-        let promised = keys.connection_version.unwrap_or(CHUNKS_VERSION);
+        let promised = keys.connection_version.unwrap_or(*cartwheel_link::VERSIONS.end());
         let blocks = scenario.bug() == Some(PlantedBug::LargeValueBlocksLink);
         let mut limits = keys.limits();
         limits.charges_whole_values = scenario.bug() == Some(PlantedBug::DeltasFillQueue);
@@ -218,7 +221,7 @@ impl Simulator<'_> {
             connection.and_then(|connection| connection.backward.next_arrival_ns()),
             connection
                 .filter(|connection| self.has_room(connection) && link.sender.can_transmit())
-                .map(|_| now_ns),
+                .map(|connection| connection.writable_ns),
         ];
         let of_sender = sender_times
             .into_iter()
@@ -259,7 +262,10 @@ impl Simulator<'_> {
     }
 
     fn deliver_report(&mut self, (from, to): Ends, message: Message) {
-        self.agenda.schedule(0, Event::Deliver { from, to, traffic: Traffic::FailureDetection, message });
+        self.agenda.schedule(
+            0,
+            Event::Deliver { from, to, traffic: Traffic::FailureDetection, delta_bytes: None, message },
+        );
     }
 
     fn close(&mut self, link: &mut Link) {
@@ -318,7 +324,7 @@ impl Simulator<'_> {
     fn transmit(&mut self, link: &mut Link) {
         let now_ns = self.agenda.now();
         let Some(connection) = link.connection.as_mut() else { return };
-        if !self.has_room(connection) || !link.sender.can_transmit() {
+        if !self.has_room(connection) || now_ns < connection.writable_ns || !link.sender.can_transmit() {
             return;
         }
         let mut bytes = BytesMut::new();
@@ -328,6 +334,10 @@ impl Simulator<'_> {
             return;
         }
         let segment = self.network.send_segment(now_ns, link.ends, bytes.len() as u64);
+        let unsent_max = self.nodes.links.as_ref().map_or(0, |links| links.limits.small_bytes_max);
+        let buffered_ns = segment.transmission_ns.saturating_mul(unsent_max) / bytes.len() as u64;
+        connection.writable_ns =
+            now_ns + (segment.queued_ns + segment.transmission_ns).saturating_sub(buffered_ns);
         link.oracle.on_latency(segment.latency_ns);
         for turn in sent.iter().filter_map(|tracked| tracked.turn) {
             link.oracle.on_written(turn, now_ns + segment.queued_ns, &mut self.oracle.findings);
@@ -378,7 +388,8 @@ impl Simulator<'_> {
             if received.priority == Priority::Background {
                 self.with_link((to, from), |_, back| back.sender.on_background_request(&message));
             }
-            self.arrive(link.ends, &tracked, message);
+            let delta_bytes = NonZeroU32::new(received.bytes as u32).filter(|_| received.encoding.is_none());
+            self.arrive(link.ends, &tracked, delta_bytes, message);
         }
         if let Some(report) = connection.receiver.report(Instant(now_ns)) {
             self.deliver_report(link.ends, report);
@@ -392,12 +403,18 @@ impl Simulator<'_> {
         }
     }
 
-    fn arrive(&mut self, (from, to): Ends, tracked: &Tracked, message: Message) {
+    fn arrive(
+        &mut self,
+        (from, to): Ends,
+        tracked: &Tracked,
+        delta_bytes: Option<NonZeroU32>,
+        message: Message,
+    ) {
         assert!(message == tracked.message, "a link has changed {:?} to {message:?}", tracked.message);
         let now_ns = self.agenda.now();
         self.network.note_time_on_link((from, to), tracked.sent_ns..now_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, (from, to), Some(now_ns)));
-        self.agenda.schedule(0, Event::Deliver { from, to, traffic: tracked.traffic, message });
+        self.agenda.schedule(0, Event::Deliver { from, to, traffic: tracked.traffic, delta_bytes, message });
     }
 
     fn take_acknowledgements(&mut self, link: &mut Link) {

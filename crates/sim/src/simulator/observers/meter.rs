@@ -30,6 +30,8 @@ pub(crate) struct Meter {
     counters: BTreeMap<Counter, u64>,
     siblings_max: u32,
     pub timeline: Timeline,
+    /// Bytes that arrive earlier are not counted.
+    warmup_ns: u64,
     bytes_received: u64,
     bytes: [u64; Traffic::ALL.len()],
     /// The replica requests that no client caused.
@@ -66,6 +68,9 @@ impl Mean {
 }
 
 impl Meter {
+    pub fn new(scenario: &Scenario) -> Self {
+        Self { warmup_ns: scenario.further.workload.warmup.unwrap_or_default().ns(), ..Self::default() }
+    }
     fn on_get(&mut self, answer: &Answer) {
         let entries = answer.context().0.entries().len() as u64;
         self.clock_entries.add(entries);
@@ -116,8 +121,21 @@ impl Meter {
 
     /// Attributes a delivered message's bytes to `traffic`. Only the digest computes the size of a message,
     /// so the caller passes the total from before the delivery.
-    pub fn on_delivery(&mut self, traffic: Traffic, bytes_before: u64) {
-        self.bytes[traffic as usize] += self.bytes_received - bytes_before;
+    /// A message that has arrived as a delta counts with `delta_bytes` instead.
+    pub fn on_delivery(
+        &mut self,
+        now_ns: u64,
+        traffic: Traffic,
+        bytes_before: u64,
+        delta_bytes: Option<std::num::NonZeroU32>,
+    ) {
+        let bytes = match delta_bytes {
+            _ if now_ns < self.warmup_ns => 0,
+            Some(bytes) => bytes.get().into(),
+            None => self.bytes_received - bytes_before,
+        };
+        self.bytes_received = bytes_before + bytes;
+        self.bytes[traffic as usize] += bytes;
     }
 
     pub fn on_setting_changed(&mut self, now_ns: u64) {
@@ -190,7 +208,7 @@ impl Meter {
                 Traffic::Gets
             }
             Message::Replica(_) => Traffic::Puts,
-            Message::Forward(_) | Message::Lease(_) | Message::Dots(_) => return Traffic::Puts,
+            Message::Forward(_) | Message::Report(_) | Message::Dots(_) => return Traffic::Puts,
             Message::Liveness(_) | Message::Swim(_) | Message::Link(_) => return Traffic::FailureDetection,
             Message::AntiEntropy(_) => return Traffic::MerkleTrees,
             Message::Membership(_) => return Traffic::Gossip,

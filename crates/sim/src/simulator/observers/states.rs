@@ -1,7 +1,7 @@
 //! Detection of protocol [states](State) in the nodes' outputs, and of when each is entered.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event, LeaseMessage, Message, Output, StorageOp, Update};
+use cartwheel_core::internal::{Event, Message, Output, ReportMessage, StorageOp, Update};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::NotReadyReason;
 use cartwheel_core::message::{ForwardMessage, ReapMessage, ReplicaError, ReplicaMessage};
@@ -119,7 +119,7 @@ fn of_message(message: &Message, status: Status<'_>) -> Option<State> {
         Message::Reap(ReapMessage::Agree { keys, .. }) if !keys.is_empty() => State::ReapingAgreed,
         Message::Coverage(ListingMessage::Answer { result: Ok(_), .. }) => State::ListingAnswered,
         Message::Coverage(ListingMessage::Answer { result: Err(_), .. }) => State::ListingRefused,
-        Message::Lease(LeaseMessage::Ask { .. }) => State::LeaseRequested,
+        Message::Report(ReportMessage::Ask { .. }) => State::LeaseRequested,
         _ => return None,
     })
 }
@@ -150,7 +150,7 @@ fn of_storage(op: &StorageOp) -> Option<State> {
     Some(match op {
         StorageOp::SaveCluster { .. } => State::ClusterSaved,
         StorageOp::Apply { update, .. } => match update {
-            Update::KeepingNames(_) => State::CounterKeptNames,
+            Update::KeepingNames(..) => State::CounterKeptNames,
             Update::Coordinate { .. } | Update::CoordinateWithin { .. } => State::WriteCoordinated,
             Update::Salvage { .. } => State::RecordRebuilt,
             Update::Stamp { .. } => State::TombstoneStamped,

@@ -441,7 +441,8 @@ impl Clients {
     }
 
     pub(super) fn next_request(&self, client: usize) -> RequestId {
-        RequestId((client as u128) << 64 | u128::from(self.clients[client].requests + 1))
+        let id = (client as u128) << 64 | u128::from(self.clients[client].requests + 1);
+        if self.keys.request_ids == Some(false) { RequestId::anonymous(id) } else { RequestId(id) }
     }
 
     /// Crashes `client`, which forgets everything except its request. Returns the time until it restarts, in
@@ -582,6 +583,8 @@ impl Clients {
         let PendingRequest { node, key, began_ns: start_ns, first_sent_ns: sent_ns, request, .. } = *pending;
         let attempts = pending.attempts + pending.repetitions;
         let latency_us = (now_ns / 1_000).saturating_sub((start_ns + pending.down_ns) / 1_000);
+        let tally =
+            if start_ns < self.keys.warmup.unwrap_or_default().ns() { &mut Tally::default() } else { tally };
         let outcome = tally.record(result.map(drop), latency_us, attempts);
         let answer = result.ok().cloned();
         FinishedRequest {

@@ -46,7 +46,7 @@ impl Clients {
         if homes.iter().any(|home| near.contains(home)) {
             homes.retain(|home| near.contains(home));
         }
-        match (self.keys.routing, near) {
+        let first = match (self.keys.routing, near) {
             (Some(Routing::Sticky), _) => {
                 let own = || self.sites.neighbour(client).unwrap_or(client % self.nodes);
                 self.clients[client].last_node.unwrap_or_else(own)
@@ -54,7 +54,10 @@ impl Clients {
             _ if !homes.is_empty() => homes[pick(homes.len())],
             (_, []) => pick(self.nodes),
             (_, near) => near[pick(near.len())],
-        }
+        };
+        let Some(avoided) = &self.keys.avoided_nodes else { return first };
+        let mut nodes = (0..self.nodes).map(|retry| self.node_of_retry(client, key, first, retry));
+        nodes.find(|node| !avoided.contains(&(*node as u32 + 1))).unwrap_or(first)
     }
 
     /// Returns the node for a retry of a request that `client` first sent to `first`. The client tries the

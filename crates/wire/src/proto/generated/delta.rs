@@ -22,7 +22,7 @@ pub struct LargeValue {
     /// Slots whose values the writer no longer uses.
     #[prost(uint64, repeated, tag = "5")]
     pub free_slots: ::prost::alloc::vec::Vec<u64>,
-    #[prost(oneof = "large_value::Form", tags = "2, 3")]
+    #[prost(oneof = "large_value::Form", tags = "2, 3, 6")]
     pub form: ::core::option::Option<large_value::Form>,
 }
 /// Nested message and enum types in `LargeValue`.
@@ -33,6 +33,8 @@ pub mod large_value {
         Whole(super::DataType),
         #[prost(message, tag = "3")]
         Difference(super::Difference),
+        #[prost(message, tag = "6")]
+        SharedIds(super::SharedIds),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -51,4 +53,18 @@ pub struct Difference {
     /// The elements and fields of the base that are not in the result.
     #[prost(message, optional, tag = "6")]
     pub removed: ::core::option::Option<crate::proto::RemovalList>,
+}
+/// A value whose counters remember many of the same request IDs as its base. Sent only to peers that support
+/// protocol version 4.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SharedIds {
+    /// The value without those IDs.
+    #[prost(message, optional, tag = "1")]
+    pub rest: ::core::option::Option<DataType>,
+    #[prost(fixed64, tag = "2")]
+    pub base_checksum: u64,
+    /// Three numbers for each run of shared IDs: the index of the count that gets them, how many of the base's IDs
+    /// to skip, and how many to copy.
+    #[prost(uint32, repeated, tag = "3")]
+    pub runs: ::prost::alloc::vec::Vec<u32>,
 }

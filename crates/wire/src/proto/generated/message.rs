@@ -106,12 +106,14 @@ pub mod lease {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LagReport {
     #[prost(bool, tag = "1")]
-    pub grants_lease: bool,
+    pub has_open_delete: bool,
     #[prost(fixed64, repeated, tag = "2")]
     pub nodes: ::prost::alloc::vec::Vec<u64>,
     /// For how long, one entry for each of `nodes`.
     #[prost(uint64, repeated, tag = "3")]
     pub lags_ns: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, tag = "4")]
+    pub put_time_ns: u64,
 }
 /// A coordinator's read from or write to a replica, or the reply, which has the request's `op`.
 #[derive(Clone, PartialEq, ::prost::Message)]

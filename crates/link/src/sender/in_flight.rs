@@ -1,0 +1,68 @@
+//! The frames that the receiver has yet to acknowledge. They show whether the connection moves, and how fast.
+//! How many there may be is left to TCP.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use cartwheel_core::time::Instant;
+
+use crate::LinkError;
+
+const CHUNK_BYTES_MAX: u64 = 256 << 10;
+
+/// A small message waits for at most one chunk, which should take no longer than this.
+const CHUNK_TIME: Duration = Duration::from_millis(2);
+
+#[derive(Debug)]
+pub(super) struct InFlight {
+    chunk_bytes_min: u64,
+    frames: VecDeque<Frame>,
+    /// The number of acknowledged frames.
+    pub acknowledged: u64,
+    acknowledged_bytes: u64,
+    /// The bytes that arrived per [`CHUNK_TIME`], while the last acknowledged frame was in flight.
+    rate: u64,
+}
+
+#[derive(Debug)]
+struct Frame {
+    sent_at: Instant,
+    bytes: u64,
+    /// The value of [`InFlight::acknowledged_bytes`] when the frame was sent.
+    acknowledged_before: u64,
+}
+
+impl InFlight {
+    pub fn new(chunk_bytes_min: u64) -> Self {
+        Self { chunk_bytes_min, frames: VecDeque::new(), acknowledged: 0, acknowledged_bytes: 0, rate: 0 }
+    }
+
+    /// Returns the size of the next chunk.
+    pub fn chunk_bytes(&self) -> usize {
+        self.rate.max(self.chunk_bytes_min).min(CHUNK_BYTES_MAX) as usize
+    }
+
+    /// Records a frame that the receiver will acknowledge. A probe has no bytes.
+    pub fn on_sent(&mut self, now: Instant, bytes: u64) {
+        self.frames.push_back(Frame { sent_at: now, bytes, acknowledged_before: self.acknowledged_bytes });
+    }
+
+    pub fn oldest_unacknowledged(&self) -> Option<Instant> {
+        self.frames.front().map(|frame| frame.sent_at)
+    }
+
+    /// Records that `count` frames have arrived so far, and returns the longest of the new round trips.
+    pub fn on_ack(&mut self, now: Instant, count: u64) -> Result<Duration, LinkError> {
+        let new = count.checked_sub(self.acknowledged).and_then(|new| usize::try_from(new).ok());
+        let Some(new) = new.filter(|new| (1..=self.frames.len()).contains(new)) else {
+            return Err(LinkError::Protocol("it acknowledges frames that were not sent"));
+        };
+        let Frame { sent_at, acknowledged_before, .. } = self.frames[0];
+        let round_trip = now.since(sent_at);
+        self.acknowledged = count;
+        self.acknowledged_bytes += self.frames.drain(..new).map(|frame| frame.bytes).sum::<u64>();
+        let bytes = u128::from(self.acknowledged_bytes - acknowledged_before);
+        self.rate = (bytes * CHUNK_TIME.as_nanos() / round_trip.as_nanos().max(1)) as u64;
+        Ok(round_trip)
+    }
+}

@@ -1,0 +1,122 @@
+//! Deltas of the request IDs that counters remember. They make up nearly all of a busy counter, and an
+//! increment adds only one.
+
+use cartwheel_core::datatype::{Count, DataType, FieldValue, Map, RecentRequest, State};
+
+use crate::error::DecodeError;
+use crate::proto;
+
+/// A smaller value is not worth a slot.
+const VALUE_BYTES_MIN: u64 = 192;
+
+/// The encoded size of a request ID and its amount.
+const ID_BYTES: u64 = 10;
+
+/// Returns whether `value` is not large, but may have enough request IDs for a delta.
+pub(super) fn has_many(value: &DataType) -> bool {
+    !value.is_large()
+        && value.value_bytes() >= VALUE_BYTES_MIN
+        && match value.state() {
+            State::Counter(counter) => counter.0.values().any(|count| !count.recent.is_empty()),
+            State::Map(map) => has_counter(map),
+            _ => false,
+        }
+}
+
+fn has_counter(map: &Map) -> bool {
+    map.0.values().any(|entry| match &entry.value {
+        FieldValue::Map(inner) => has_counter(inner),
+        other => matches!(other, FieldValue::Counter(_)),
+    })
+}
+
+fn counts(state: &mut State) -> Vec<&mut Count> {
+    match state {
+        State::Counter(counter) => counter.0.values_mut().collect(),
+        State::Map(map) => counts_in(map),
+        _ => Vec::new(),
+    }
+}
+
+fn counts_in(map: &mut Map) -> Vec<&mut Count> {
+    let mut found = Vec::new();
+    for entry in map.0.values_mut() {
+        match &mut entry.value {
+            FieldValue::Counter(counter) => found.extend(counter.0.values_mut()),
+            FieldValue::Map(inner) => found.extend(counts_in(inner)),
+            _ => {}
+        }
+    }
+    found
+}
+
+fn ids_of(base: &DataType) -> Vec<RecentRequest> {
+    let mut ids = Vec::new();
+    for count in counts(&mut base.to_state().into_owned()) {
+        ids.append(&mut count.recent);
+    }
+    ids
+}
+
+fn checksum(ids: &[RecentRequest]) -> u64 {
+    ids.iter()
+        .fold(0, |sum: u64, id| sum.wrapping_mul(31).wrapping_add(id.request ^ id.amount.cast_unsigned()))
+}
+
+fn with_state(value: &DataType, state: State) -> DataType {
+    DataType::from_parts(value.clock().clone(), state, value.deferred().clone())
+}
+
+/// Encodes `value` without the IDs that `base` has. Also returns the estimated size of the result.
+pub(super) fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
+    let known = ids_of(base);
+    let mut state = value.to_state().into_owned();
+    let mut runs = Vec::new();
+    // Runs never go backwards, so that a reader copies each ID at most once.
+    let mut rest = &known[..];
+    let mut shared_total = 0;
+    for (index, count) in counts(&mut state).into_iter().enumerate() {
+        let mut shared = 0;
+        while let Some(next) = count.recent.get(shared)
+            && let Some(skipped) = rest.iter().position(|id| id == next)
+        {
+            let len = rest[skipped..].iter().zip(&count.recent[shared..]).take_while(|(a, b)| a == b).count();
+            runs.extend([index, skipped, len].map(|number| number as u32));
+            rest = &rest[skipped + len..];
+            shared += len;
+        }
+        count.recent.drain(..shared);
+        shared_total += shared as u64;
+    }
+    let encoded = proto::SharedIds {
+        rest: Some((&with_state(value, state)).into()),
+        base_checksum: checksum(&known),
+        runs,
+    };
+    (encoded, value.value_bytes().saturating_sub(ID_BYTES * shared_total))
+}
+
+pub(super) fn decode(encoded: proto::SharedIds, base: &DataType) -> Result<DataType, DecodeError> {
+    let known = ids_of(base);
+    if checksum(&known) != encoded.base_checksum {
+        return Err(DecodeError::NoBase);
+    }
+    let value: DataType = super::required("shared_ids.rest", encoded.rest)?;
+    let mut state = value.to_state().into_owned();
+    let mut runs =
+        encoded.runs.as_chunks().0.iter().map(|run: &[u32; 3]| run.map(|number| number as usize)).peekable();
+    let mut rest = &known[..];
+    for (index, count) in counts(&mut state).into_iter().enumerate() {
+        let mut ids = Vec::new();
+        while let Some([_, skipped, len]) = runs.next_if(|run| run[0] == index) {
+            let (run, after) =
+                rest.get(skipped..).and_then(|ids| ids.split_at_checked(len)).ok_or(DecodeError::NoBase)?;
+            ids.extend_from_slice(run);
+            rest = after;
+        }
+        ids.append(&mut count.recent);
+        super::check_limit("requests of a count", ids.len(), crate::limits::RECENT_REQUESTS_MAX)?;
+        count.recent = ids;
+    }
+    runs.next().map_or_else(|| Ok(with_state(&value, state)), |_| Err(DecodeError::NoBase))
+}
