@@ -3,7 +3,7 @@
 
 Values of 5 MB at half the capacity, changes of a set of 8 MB and small puts run together, while a fourth node joins.
 The run fails if a request fails, an acknowledged write is missing, a node is suspected, or the 99th percentile of the
-small puts exceeds three times that of the calm cluster.
+small puts exceeds that of the calm cluster by more than the router's queue, which TCP fills.
 
 With --upgrade-from, the nodes begin as that build and are upgraded one by one instead of the join. Requests may then
 fail, and only missing writes count.
@@ -30,6 +30,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+QUEUE_MS = 500
 FOUNDERS = (1, 2, 3)
 JOINER = 4
 LARGE_BYTES = 5_000_000
@@ -63,7 +64,7 @@ def make_network(mbit: int) -> dict[int, int]:
         run(f"ip -n n{node} address add 10.77.0.{node}/24 dev peers{node}")
         run(f"ip -n n{node} link set peers{node} up")
         # The queue is as deep as that of a common router, so the nodes themselves must keep it short.
-        run(f"tc -n n{node} qdisc add dev peers{node} root tbf rate {mbit}mbit burst 16k latency 500ms")
+        run(f"tc -n n{node} qdisc add dev peers{node} root tbf rate {mbit}mbit burst 16k latency {QUEUE_MS}ms")
         run(f"ip link add to{node} type veth peer name clients netns n{node}")
         run(f"ip address add 10.78.{node}.1/24 dev to{node}")
         run(f"ip link set to{node} up")
@@ -256,7 +257,8 @@ def measure(cluster: Cluster, options: argparse.Namespace) -> bool:
     if options.upgrade_from:
         return missing == 0
     print(f"suspicions: {suspicions}; p99 of small puts: {ratio:.2f} times that of the calm cluster")
-    return missing == 0 and not load.failures and suspicions == 0 and ratio <= 3
+    added_ms = 1000 * (load.percentile("small", 99) - load.percentile("calm", 99))
+    return missing == 0 and not load.failures and suspicions == 0 and added_ms <= QUEUE_MS
 
 
 def main() -> None:

@@ -14,7 +14,7 @@ pub use crate::coordinator::copy_checks::DotsMessage;
 pub use crate::coordinator::recent_puts::PUTS_MIN;
 pub use crate::coordinator::reports::ReportMessage;
 pub use crate::datatype::counter::KEPT_REQUESTS_MAX;
-pub use crate::limits::Limits;
+pub use crate::limits::{KeptIds, Limits};
 pub use crate::message::envelope::Message;
 pub use crate::node::Node;
 pub use crate::queued_values::{Charge, QueuedValues};

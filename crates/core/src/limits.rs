@@ -14,9 +14,9 @@ pub struct Limits {
     pub retries_max: usize,
     /// The maximum number of deferred removes in one value.
     pub deferred_max: usize,
-    /// How many request IDs a count keeps instead of `names_max`, as requested by
+    /// The request IDs that a count keeps beyond the usual ones, as requested by
     /// [`Update::KeepingNames`](crate::internal::Update::KeepingNames).
-    pub(crate) kept_names: Option<usize>,
+    pub(crate) kept_names: Option<KeptIds>,
 }
 
 impl Limits {
@@ -33,4 +33,13 @@ impl Default for Limits {
     fn default() -> Self {
         Self::DEFAULT
     }
+}
+
+/// The request IDs that a counter must remember, although it usually would not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeptIds {
+    /// That of an anonymous request.
+    Anonymous,
+    /// The oldest ones, until a count has this many.
+    UpTo(usize),
 }

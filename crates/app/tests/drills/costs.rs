@@ -126,8 +126,13 @@ impl Case<'_> {
             get_ms: 2.0 * (calm.get_ms + farther_ms) + 10.0,
             put_ms: 2.0 * (calm.put_ms + round_trips * farther_ms) + 10.0,
             bytes: 2.0 * calm.bytes,
-            // The simulator sends what is already in the socket at the narrow rate, even after the fault.
-            catch_up_s: if self.event == "narrow-link" { 70.0 } else { CATCH_UP_S },
+            catch_up_s: match self.event {
+                // The simulator sends what is already in the socket at the narrow rate, even after the fault.
+                "narrow-link" => 70.0,
+                // Writes that were in flight when their coordinator stopped wait for a round of anti-entropy.
+                "rolling-restart" => 150.0,
+                _ => CATCH_UP_S,
+            },
         }
     }
 }
@@ -136,7 +141,7 @@ fn run(text: &str) -> Value {
     let seed = std::env::var("CARTWHEEL_COST_SEED").map_or(0, |seed| seed.parse().unwrap());
     let scenario = Scenario::parse("costs", text).unwrap_or_else(|error| panic!("{error}"));
     let report = serde_json::to_value(scenario.run(seed)).unwrap();
-    assert_eq!(report["verdict"], "green", "{}\n{text}", report["violations"]);
+    assert_eq!(report["verdict"], "green", "{text}");
     report
 }
 
@@ -238,4 +243,23 @@ fn reaping_keeps_up_although_its_queue_holds_only_a_few_seconds_of_deletes() {
         // Six rounds of 256 tombstones at a time would take eight minutes.
         assert!(report["simulated_ns"].as_f64().unwrap() < 200e9, "{}", report["simulated_ns"]);
     }
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn a_replacement_copies_the_data_while_another_member_is_down() {
+    let report =
+        run("name = 'replacement'\nabout = 'Two of three members fail.'\nduration = '30s'\nsettle = '10m'
+         cluster = { defaults = 'real', nodes = 3, spares = 1, w = 3 }
+         fault = [
+             { kill = { at = '3s', lasts = '27s', node = 2 } },
+             { kill = { at = '3s', lasts = '27s', node = 3 } },
+             { replace = { at = '5s', node = 3, with = 4 } },
+         ]
+         workload.rate_changes = [{ at = '2s', rate = 0 }]
+         workload.cart = { clients = 10, carts = 100000, rate = 100 }");
+    let early =
+        report["timeline"].as_array().unwrap().iter().filter(|step| step["from_ms"].as_u64() < Some(29_000));
+    let copied: u64 = early.map(|step| step["background_records"].as_u64().unwrap()).sum();
+    assert!(copied >= 150, "{copied}");
 }

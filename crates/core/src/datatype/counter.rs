@@ -30,6 +30,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Edit;
 use super::dots::DotStore;
 use crate::id::RequestId;
+use crate::limits::KeptIds;
 use crate::version::{Actor, Dot, VersionVector};
 
 /// The number of requests that a node's counts remember between them, at ten bytes each.
@@ -101,7 +102,7 @@ impl Counter {
         let own = self.0.entry(actor).or_default();
         own.undo_duplicates(actor, &others);
         own.add(amount);
-        if !edit.request.is_anonymous() {
+        if !edit.request.is_anonymous() || edit.limits.kept_names == Some(KeptIds::Anonymous) {
             own.recent.push(RecentRequest { request, amount });
         }
         own.forget(edit.limits.names_max, edit, |request| is_open(&others, actor, request));
@@ -216,15 +217,15 @@ impl Count {
         let is_long = self.recent.len() > 2 * REQUESTS_MAX + 1;
         let room = match edit.limits.kept_names {
             // What an earlier phase of the outage has kept stays.
-            Some(kept) => {
+            Some(KeptIds::UpTo(kept)) => {
                 let is_added =
                     self.recent.last().is_some_and(|last| last.request == request_hash(edit.request));
                 kept.max(self.recent.len() - usize::from(is_added))
             }
-            None if is_long => KEPT_REQUESTS_MAX,
-            None => 2 * REQUESTS_MAX,
+            _ if is_long => KEPT_REQUESTS_MAX,
+            _ => 2 * REQUESTS_MAX,
         };
-        if edit.limits.kept_names.is_none() {
+        if !matches!(edit.limits.kept_names, Some(KeptIds::UpTo(_))) {
             let is_retry = |request| edit.retries.iter().any(|attempt| attempt.request.0 == request);
             let may_go = |recent: &mut RecentRequest| !is_open(recent.request) && !is_retry(recent.request);
             self.recent.extract_if(..old(self), may_go).for_each(drop);

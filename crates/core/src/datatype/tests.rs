@@ -267,8 +267,25 @@ fn count_within(limits: &Limits, counter: &mut Counter, dot: Dot, request: u128)
 }
 
 #[test]
+fn a_counter_remembers_an_anonymous_request_only_beside_earlier_releases() {
+    for (kept_names, remembered) in [(None, 0), (Some(crate::limits::KeptIds::Anonymous), 1)] {
+        let mut counter = Counter::default();
+        count_within(
+            &Limits { kept_names, ..Limits::DEFAULT },
+            &mut counter,
+            dot(1, 1),
+            RequestId::anonymous(7).0,
+        );
+        assert_eq!((counter.value(), counter.0[&dot(1, 1).actor].recent.len()), (1, remembered));
+    }
+}
+
+#[test]
 fn a_counter_keeps_its_oldest_and_latest_requests_until_it_may_forget() {
-    let keeping = Limits { kept_names: Some(super::counter::KEPT_REQUESTS_MAX), ..Limits::DEFAULT };
+    let keeping = Limits {
+        kept_names: Some(crate::limits::KeptIds::UpTo(super::counter::KEPT_REQUESTS_MAX)),
+        ..Limits::DEFAULT
+    };
     let last = 2 * KEPT_REQUESTS_MAX as u64;
     let mut counter = Counter::default();
     (1..=last).for_each(|number| count_within(&keeping, &mut counter, dot(1, number), number.into()));

@@ -123,9 +123,6 @@ fn write_of_change(cx: &Cx, request: RequestId, context: Option<Context>, op: Op
     let (context, attempt) = Context::split_attempt(context, request);
     // The feature flag of leases also says that all members can prune attempt numbers from causal histories.
     let attempt = attempt.filter(|_| cx.env.cluster.has_feature(Feature::Leases)).unwrap_or_default();
-    // Earlier releases can apply one forwarded put on two nodes, so counters must remember every request.
-    let must_be_named = request.is_anonymous() && !cx.env.cluster.has_feature(Feature::Leases);
-    let request = if must_be_named { RequestId(!request.0) } else { request };
     let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
     // If the put is forwarded to an earlier release, that node uses `written_at` to decide whether the stored
     // value has expired. So this must be the cluster's time, not this node's.

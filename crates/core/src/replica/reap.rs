@@ -92,6 +92,8 @@ pub(crate) struct Reaper {
     rounds: BTreeMap<OpId, Round>,
     /// When the timer for a hurried candidate fires.
     due_timer: Option<Instant>,
+    /// Until when new candidates are hurried, because the queue was half full.
+    backlog_until: Instant,
     /// The cursor of the scan for tombstones: the key after which its next page starts. `None` if the last
     /// scan has finished.
     scan: Option<Option<Key>>,
@@ -271,7 +273,10 @@ impl Reaper {
                 continue;
             }
             // A queue of bounded length keeps up with any rate only if tombstones leave it quickly.
-            let has_backlog = self.known.len() > cx.env.config.reap_limits.candidates_max as usize / 2;
+            if self.known.len() > cx.env.config.reap_limits.candidates_max as usize / 2 {
+                self.backlog_until = cx.time() + 6 * reap_after;
+            }
+            let has_backlog = cx.time() < self.backlog_until;
             if has_backlog && !is_old(&siblings, cx.cluster_time().for_reads, reap_after) {
                 continue;
             }

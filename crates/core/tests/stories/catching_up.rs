@@ -91,7 +91,7 @@ fn homes_that_have_all_missed_a_delete_do_not_trust_each_other() {
 }
 
 #[test]
-fn with_leases_neither_a_change_nor_a_delete_waits_for_the_last_home() {
+fn with_current_reports_neither_a_change_nor_a_delete_waits_for_the_last_home() {
     let mut cluster = settled_cluster(3);
     increment(&mut cluster, 3, 1);
     increment(&mut cluster, 1, 2);
@@ -115,7 +115,7 @@ fn delete_alone(cluster: &mut TestCluster) -> CallId {
 }
 
 #[test]
-fn a_delete_that_no_majority_has_waits_for_a_node_with_leases() {
+fn a_delete_that_no_majority_has_waits_for_one() {
     let mut cluster = settled_cluster(3);
     increment(&mut cluster, 3, 1);
     let deleted = delete_alone(&mut cluster);
@@ -125,8 +125,8 @@ fn a_delete_that_no_majority_has_waits_for_a_node_with_leases() {
 }
 
 #[test]
-fn a_delete_waits_no_longer_than_the_lease_nor_than_its_client() {
-    for (timeout, wait) in [(None, 2 * SHORT), (Some(SHORT), std::time::Duration::ZERO)] {
+fn a_delete_is_acknowledged_before_its_timeout_without_a_majority() {
+    for (timeout, wait) in [(None, LONG), (Some(SHORT), std::time::Duration::ZERO)] {
         let mut cluster = settled_cluster(3);
         increment(&mut cluster, 3, 1);
         cluster.cut.insert(3);
@@ -135,6 +135,34 @@ fn a_delete_waits_no_longer_than_the_lease_nor_than_its_client() {
         cluster.advance(wait);
         assert!(cluster.reply(deleted).is_some_and(Result::is_ok), "{timeout:?}");
     }
+}
+
+#[test]
+fn a_majority_that_has_missed_a_delete_waits_for_the_home_that_has_it() {
+    for is_cut in [false, true] {
+        let mut cluster = settled_cluster(3);
+        increment(&mut cluster, 3, 1);
+        let deleted = delete_alone(&mut cluster);
+        cluster.cut.extend(is_cut.then_some(1));
+        cluster.advance(LONG);
+        assert!(cluster.reply(deleted).unwrap().is_ok());
+        cluster.cut.clear();
+        cluster.advance(4 * SHORT);
+        cluster.is_delayed = |from, _, _| from == 1;
+        let call = increment_with(&mut cluster, 3, 10, 10, Quorum::Default);
+        assert!(cluster.reply(call).is_none());
+        cluster.end_delays();
+        assert_eq!(sum(&mut cluster), 10);
+    }
+}
+
+#[test]
+fn an_occasional_change_does_not_wait_for_the_last_home() {
+    let mut cluster = settled_cluster(3);
+    increment(&mut cluster, 1, 1);
+    cluster.advance(3 * LONG);
+    cluster.is_delayed = |_, to, _| to == 3;
+    increment(&mut cluster, 1, 2);
 }
 
 #[test]

@@ -64,6 +64,7 @@ fn copies_of_a_set_that_share_no_memory_count_in_full() {
 #[test]
 fn a_large_message_is_not_queued_twice() {
     let mut path = path(|_| {});
+    path.bytes_per_ms = 2_500;
     path.sender.push(write(1, 1_000_000), Foreground);
     path.run(ms(50));
     path.sender.push(write(1, 1_000_000), Foreground);

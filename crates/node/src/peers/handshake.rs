@@ -394,7 +394,7 @@ mod tests {
                 intent: Intent::Messages,
                 callee: Callee::Intended,
             };
-            assert_eq!((here.ok(), there.ok()), (Some(cartwheel_link::CHUNKS_VERSION), Some(caller)));
+            assert_eq!((here.ok(), there.ok()), (Some(*cartwheel_link::VERSIONS.end()), Some(caller)));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Deltas of the request IDs that counters remember. They make up nearly all of a busy counter, and an
 //! increment adds only one.
 
-use cartwheel_core::datatype::{Count, DataType, FieldValue, Map, RecentRequest, State};
+use cartwheel_core::datatype::{Count, DataType, FieldValue, Kind, Map, RecentRequest, State};
 
 use crate::error::DecodeError;
 use crate::proto;
@@ -67,8 +67,20 @@ fn with_state(value: &DataType, state: State) -> DataType {
     DataType::from_parts(value.clock().clone(), state, value.deferred().clone())
 }
 
+/// Like [`encode`], unless `value` is large and its difference from `base` is smaller.
+pub(super) fn encode_if_smaller(value: &DataType, base: &DataType) -> Option<(proto::SharedIds, u64)> {
+    if !value.is_large() {
+        return Some(encode(value, base));
+    }
+    let differing = (value.kind() == Kind::Map).then(|| value.differing_bytes(base))?;
+    // The attempt visits the whole map, so it must stay in proportion to the change.
+    (differing * 16 >= value.value_bytes())
+        .then(|| encode(value, base))
+        .filter(|(_, bytes)| 2 * bytes < differing)
+}
+
 /// Encodes `value` without the IDs that `base` has. Also returns the estimated size of the result.
-pub(super) fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
+fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u64) {
     let known = ids_of(base);
     let mut state = value.to_state().into_owned();
     let mut runs = Vec::new();
@@ -93,7 +105,7 @@ pub(super) fn encode(value: &DataType, base: &DataType) -> (proto::SharedIds, u6
         base_checksum: checksum(&known),
         runs,
     };
-    (encoded, value.value_bytes().saturating_sub(ID_BYTES * shared_total))
+    (encoded, value.size_bytes().saturating_sub(ID_BYTES * shared_total))
 }
 
 pub(super) fn decode(encoded: proto::SharedIds, base: &DataType) -> Result<DataType, DecodeError> {

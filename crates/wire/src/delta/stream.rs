@@ -67,7 +67,7 @@ pub struct DeltaWriter {
     /// identifies its slot.
     slots: LargeCache<Actor, (u64, Arc<DataType>)>,
     next_slot: u64,
-    is_selected: Selector,
+    shares_ids: bool,
     /// The slots that the reader has yet to be told to free.
     evicted: Vec<u64>,
 }
@@ -90,18 +90,17 @@ impl Default for DeltaWriter {
 impl DeltaWriter {
     /// `bytes_max` must not exceed [`BASES_BYTES_MAX`].
     pub fn with_limit(bytes_max: u64) -> Self {
-        Self {
-            slots: LargeCache::new(bytes_max),
-            next_slot: 0,
-            evicted: Vec::new(),
-            is_selected: DataType::is_large,
-        }
+        Self { slots: LargeCache::new(bytes_max), next_slot: 0, evicted: Vec::new(), shares_ids: false }
     }
 
     /// Also encodes the request IDs of counters as deltas, which releases before 0.1.3 cannot read.
     #[must_use]
     pub fn sharing_request_ids(self) -> Self {
-        Self { is_selected: is_large_or_has_ids, ..self }
+        Self { shares_ids: true, ..self }
+    }
+
+    fn selector(&self) -> Selector {
+        if self.shares_ids { is_large_or_has_ids } else { DataType::is_large }
     }
 
     /// Returns the memory used by the bases. If there are none, the next delta does not depend on earlier
@@ -122,7 +121,7 @@ impl DeltaWriter {
 
     /// Returns whether [`put_message`](Self::put_message) would delta-encode `message`.
     pub fn writes_delta(&self, message: &Message) -> bool {
-        Self::state_of(message).is_some_and(|state| values(state, self.is_selected).next().is_some())
+        Self::state_of(message).is_some_and(|state| values(state, self.selector()).next().is_some())
     }
 
     /// Returns whether some writer would delta-encode `message`.
@@ -140,16 +139,14 @@ impl DeltaWriter {
         let mut plan = DeltaPlan::default();
         let message_with!(state) = message else { return plan };
         plan.bytes = state.value_bytes();
-        for (dot, value) in values(state, self.is_selected) {
+        for (dot, value) in values(state, self.selector()) {
             plan.bytes -= value.value_bytes();
             let actor = self.actor_of_slot(dot, value);
             match self.slots.get(&actor) {
                 Some((slot, base)) => {
-                    plan.bytes += if value.is_large() {
-                        value.differing_bytes(base)
-                    } else {
-                        request_ids::encode(value, base).1
-                    };
+                    let shared =
+                        self.shares_ids.then(|| request_ids::encode_if_smaller(value, base)).flatten();
+                    plan.bytes += shared.map_or_else(|| value.differing_bytes(base), |(_, bytes)| bytes);
                     plan.slots.push(*slot);
                 }
                 None => plan.bytes += value.size_bytes(),
@@ -193,10 +190,10 @@ impl DeltaWriter {
     }
 
     fn take_values(&mut self, state: &mut Siblings, is_busy: impl Fn(u64) -> bool) -> Vec<proto::LargeValue> {
-        let values = values(state, self.is_selected)
+        let values = values(state, self.selector())
             .map(|(dot, value)| self.encode_value(dot, value, &is_busy))
             .collect();
-        *state = without_values(state, self.is_selected);
+        *state = without_values(state, self.selector());
         values
     }
 
@@ -213,9 +210,11 @@ impl DeltaWriter {
     ) -> proto::LargeValue {
         let actor = self.actor_of_slot(dot, value);
         let (slot, difference) = match self.slots.get(&actor) {
-            Some((slot, base)) if value.is_large() => (*slot, encode_difference(value, base)),
             Some((slot, base)) => {
-                (*slot, Some(large_value::Form::SharedIds(request_ids::encode(value, base).0)))
+                match self.shares_ids.then(|| request_ids::encode_if_smaller(value, base)).flatten() {
+                    Some((shared, _)) => (*slot, Some(large_value::Form::SharedIds(shared))),
+                    None => (*slot, encode_difference(value, base)),
+                }
             }
             None => {
                 self.next_slot += 1;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::Key;
-use cartwheel_core::datatype::{DataType, Kind, MergedValue, Mutation, Op, SetOp};
+use cartwheel_core::datatype::{DataType, FieldOp, MapOp, MergedValue, Mutation, Op, SetOp};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::internal::{Message, Record};
 use cartwheel_core::message::ReplicaMessage;
@@ -21,11 +21,15 @@ const SMALL_BYTES: usize = 500;
 fn with_elements(record: &Record, node: u64, numbers: std::ops::Range<u32>) -> Record {
     let request = RequestId(u128::from(node) << 32 | u128::from(numbers.start));
     let adds = numbers.map(|number| Bytes::from(number.to_string())).collect();
-    let mutation = Mutation { op: Op::Set(SetOp { adds, removes: Vec::new() }), context: None };
+    changed(record, node, request, Op::Set(SetOp { adds, removes: Vec::new() }))
+}
+
+fn changed(record: &Record, node: u64, request: RequestId, op: Op) -> Record {
+    let mutation = Mutation { op, context: None };
     let actor = Actor { node: NodeId(node), store: StoreId(node), boot: 1, sequence: 1 };
     let dot = Dot { actor, counter: record.siblings.counter(actor) + 1 };
     let held = MergedValue::of_any(&record.siblings);
-    let mut value = held.map_or_else(|| DataType::new(Kind::Set), Arc::unwrap_or_clone);
+    let mut value = held.map_or_else(|| DataType::new(mutation.op.kind()), Arc::unwrap_or_clone);
     value.apply(&mutation, dot, request).expect("accepted");
     let version = Version {
         dot,
@@ -79,6 +83,33 @@ fn a_connection_carries_a_large_value_in_full_only_once() {
     let sent = send(DeltaWriter::default(), &[&first, &large_set(9), &left, &right, &first, &both]);
     assert_eq!(sent[..5], [false, false, true, true, true]);
     assert!(encode_record_delta(&left, &both).is_some_and(|bytes| bytes.len() < 2 * SMALL_BYTES));
+}
+
+#[test]
+fn a_connection_carries_each_request_id_of_a_counter_only_once() {
+    let in_map = |fields: u8| {
+        Op::Map(MapOp {
+            updates: (0..fields).map(|name| (vec![name].into(), FieldOp::Counter(1))).collect(),
+            ..MapOp::default()
+        })
+    };
+    // Four counters make the map large.
+    for op in [Op::Counter(1), in_map(1), in_map(4)] {
+        let increment =
+            |record: &Record, number: u64| changed(record, number % 2, RequestId(number.into()), op.clone());
+        let first = (0..600).fold(Record::default(), |record, number| increment(&record, number));
+        let second = increment(&first, 600);
+        let third = increment(&second, 601);
+        let writer = DeltaWriter::default().sharing_request_ids();
+        assert_eq!(send(writer.clone(), &[&first, &second, &third]), [false, true, true], "{op:?}");
+        assert_eq!(send(DeltaWriter::default(), &[&first, &second]), [false, false]);
+
+        let mut writer = writer;
+        let [whole, _lost, delta] = [&first, &second, &third].map(|record| encode(&mut writer, record));
+        let mut reader = DeltaReader::default();
+        reader.decode_message(whole).unwrap();
+        assert_eq!(reader.decode_message(delta), Err(DecodeError::NoBase));
+    }
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::internal::Update;
 use crate::key::Key;
+use crate::limits::KeptIds;
 use crate::membership::Feature;
 use crate::replica::{Write, WriteContent};
 use crate::time::Instant;
@@ -172,25 +173,28 @@ impl PutRequest {
             None => coordinate,
         };
         let is_change = matches!(self.write.value, WriteContent::Changed(_));
-        match is_change.then(|| request_ids_to_keep(cx, hint_home)).flatten() {
-            Some(count) => Update::KeepingNames(Box::new(limited), count),
+        match is_change.then(|| request_ids_to_keep(cx, &self.write, hint_home)).flatten() {
+            Some(kept) => Update::KeepingNames(Box::new(limited), kept),
             None => limited,
         }
     }
 }
 
-/// Returns how many request IDs a count must keep, if a member that is out of touch may have counted the same
-/// requests. Members without [`Feature::Leases`] could not read that many.
-fn request_ids_to_keep(cx: &Cx, hint_home: Option<NodeId>) -> Option<usize> {
+/// Returns the request IDs that a counter must keep, because another member may have counted the same requests.
+fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Option<KeptIds> {
+    // Earlier releases cannot read more IDs than usual, and can apply one forwarded put on two nodes.
+    if !cx.env.cluster.has_feature(Feature::Leases) {
+        return write.request.is_anonymous().then_some(KeptIds::Anonymous);
+    }
     // The homes store no hints for a fallback, so their reports prove nothing.
-    if hint_home.is_some() && cx.env.cluster.has_feature(Feature::Leases) {
-        return Some(KEPT_REQUESTS_MAX);
+    if hint_home.is_some() {
+        return Some(KeptIds::UpTo(KEPT_REQUESTS_MAX));
     }
     // A process that has ended counts nothing more. So the IDs just before and after its end are enough, beside
     // the latest ones.
     let needed_for =
         |peer| if cx.env.liveness.refuses_connections(peer) { 3 * REQUESTS_MAX } else { KEPT_REQUESTS_MAX };
-    cx.env.reports.out_of_touch(cx.me()).map(needed_for).max()
+    cx.env.reports.out_of_touch(cx.me()).map(needed_for).max().map(KeptIds::UpTo)
 }
 
 /// Returns the length to which the causal history of a write is pruned.

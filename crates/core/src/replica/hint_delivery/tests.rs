@@ -365,7 +365,27 @@ fn a_scan_that_failed_is_repeated_later() {
     assert_eq!(begin_pass(&mut node, &mut hints), (None, 64));
 }
 
-/// If the record has changed, or if the store failed, the hint remains. If the hint is gone, another pass
+#[test]
+fn a_busy_key_loses_its_hint_unless_the_home_has_missed_a_write_that_the_scan_may_not_have_seen() {
+    for is_missed in [false, true] {
+        let mut node = TestNode::new();
+        let mut hints = HintDelivery::default();
+        let hinted = hinted_records(&mut node, 1);
+        let key = hinted[0].0.clone();
+        store_hints(&mut node, &mut hints, &hinted);
+        node.run(|cx| cx.merge(key.clone(), state(7, data(1)), is_missed.then_some(HOME), Waiter::Ignored));
+        node.take_storage_ops();
+        begin_pass(&mut node, &mut hints);
+        let ops = send_page(&mut node, &mut hints, &hinted);
+        reply(&mut node, &mut hints, ops[0], Ok(()));
+        node.take_storage_ops();
+        finish_update(&mut node, &mut hints, &hinted[0], Some(&state(7, data(1))));
+        let release = StorageOp::Apply { key, update: Update::Redirect { home: HOME, to: Vec::new() } };
+        assert_eq!(node.take_storage_ops().contains(&release), !is_missed);
+    }
+}
+
+/// If the home has missed another write, or the store failed, the hint remains. If it is gone, another pass
 /// finds out that none is left.
 #[test]
 fn a_hint_that_could_not_be_deleted_is_delivered_again() {
@@ -379,7 +399,10 @@ fn a_hint_that_could_not_be_deleted_is_delivered_again() {
         reply(&mut node, &mut hints, ops[0], Ok(()));
         node.take_storage_ops();
         match outcome {
-            "moved on" => finish_update(&mut node, &mut hints, &hinted[0], Some(&state(7, data(1)))),
+            "moved on" => {
+                node.run(|cx| cx.apply(hinted[0].0.clone(), Update::Owe { home: HOME }, Waiter::Ignored));
+                finish_update(&mut node, &mut hints, &hinted[0], Some(&state(7, data(1))));
+            }
             "failed" => node.run(|cx| hints.on_update_failed(cx, HOME)),
             _ => finish_update(&mut node, &mut hints, &hinted[0], None),
         }

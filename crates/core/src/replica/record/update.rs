@@ -70,9 +70,9 @@ pub enum Update {
     /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least
     /// `valid_from` stays, and only adopts the new retention period.
     Stamp { stamp: Stamp, valid_from: u64 },
-    /// Applies a data type operation while each of its counts keeps up to this many request IDs, because an
+    /// Applies a data type operation while its counters keep more request IDs than usual, because an
     /// unreachable node may have counted the same requests.
-    KeepingNames(Box<Update>, usize),
+    KeepingNames(Box<Update>, crate::limits::KeptIds),
 }
 
 /// Recordings contain hashes of outputs, so `Stamp` hashes like its released form, and the other released
@@ -257,8 +257,8 @@ impl Update {
                 record.merge(siblings, *policy);
                 is_kept = record != Record::default();
             }
-            Self::KeepingNames(change, count) => {
-                return change.apply_within(stored, &Limits { kept_names: Some(*count), ..*limits });
+            Self::KeepingNames(change, kept) => {
+                return change.apply_within(stored, &Limits { kept_names: Some(*kept), ..*limits });
             }
             Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
                 return coordinate.apply_up_to(*siblings_bytes_max, stored, limits);
