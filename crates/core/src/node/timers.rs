@@ -6,7 +6,6 @@ use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::listing::ListingError;
 use crate::membership::{self, WorkInProgress};
-use crate::replica::Sweeper;
 use crate::ring::RingVersion;
 
 impl Machines {
@@ -62,7 +61,7 @@ impl Machines {
             Timer::Reap => self.reaper.on_timer(cx),
             Timer::ReapMore => self.reaper.on_budget(cx),
             Timer::ReapDue => self.reaper.on_due(cx),
-            Timer::Expiry => Sweeper::on_timer(cx),
+            Timer::Expiry => self.sweeper.on_timer(cx),
             Timer::Clocks => {
                 self.clocks_timer_at = None;
                 self.serve_waiting_clients(cx);

@@ -5,6 +5,7 @@
 //! check the expiry themselves. The tombstones are then [reaped](super::reap) like any others. The same scan
 //! releases tombstones whose retention is over.
 
+use super::reap::PAGE_BATCHES_MAX;
 use crate::background::surcharge;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -30,13 +31,15 @@ impl Sweeper {
         }
     }
 
-    pub fn on_timer(cx: &mut Cx) {
+    pub fn on_timer(&self, cx: &mut Cx) {
         if cx.storage_has_room() {
             let now = cx.cluster_time().for_deletes();
             let retention = cx.env.config.tombstone_retention.unwrap_or_default();
             let stamped_by = WallTime(now.0.saturating_sub(retention.as_micros() as u64));
             let room = cx.room_for_cleanup(0);
-            let limit = room.clamp(1, cx.env.config.reap_limits.batch_max as usize) as u32;
+            // One page is in progress at a time, so with a backlog it must hold more than the writes of one commit.
+            let batches = if self.has_more { PAGE_BATCHES_MAX } else { 1 };
+            let limit = room.clamp(1, (batches * cx.env.config.reap_limits.batch_max) as usize) as u32;
             cx.storage(StorageOp::ScanExpired { now, stamped_by, limit }, Waiter::ExpiryScan);
         } else {
             Self::schedule(cx);

@@ -60,6 +60,9 @@ pub const REAP_BATCH_MAX: usize = 64;
 /// The maximum number of rounds that one node leads at a time.
 const ROUNDS_MAX: usize = 16;
 
+/// The number of batches in a page of tombstones or expired values, while there is a backlog.
+pub(super) const PAGE_BATCHES_MAX: u32 = 16;
+
 /// How many times sooner the rounds of a tombstone follow each other while the reaper has a backlog.
 const HURRY: u32 = 64;
 
@@ -78,7 +81,7 @@ pub struct ReapLimits {
 
 impl Default for ReapLimits {
     fn default() -> Self {
-        Self { batch_max: REAP_BATCH_MAX as u32, candidates_max: 16_384, waiting_drops_max: 256 }
+        Self { batch_max: REAP_BATCH_MAX as u32, candidates_max: 16_384, waiting_drops_max: 4_096 }
     }
 }
 
@@ -224,7 +227,13 @@ impl Reaper {
         if self.scan.is_some() && !self.is_reading && has_room && self.take_budget(cx) {
             self.is_reading = true;
             let after = self.scan.take().flatten();
-            cx.storage(StorageOp::ScanTombstones { after, limit: limits.batch_max }, Waiter::ReapScan);
+            let room = if cx.time() < self.backlog_until {
+                limits.candidates_max - self.known.len() as u32
+            } else {
+                0
+            };
+            let limit = room.clamp(limits.batch_max, PAGE_BATCHES_MAX * limits.batch_max);
+            cx.storage(StorageOp::ScanTombstones { after, limit }, Waiter::ReapScan);
         }
     }
 

@@ -52,6 +52,10 @@ impl Reaper {
         reap_after: Duration,
     ) {
         let Some(retention) = records.first().and_then(|_| in_force(cx)) else { return };
+        // A short retention would cost two updates to save one scan.
+        if retention <= reap_after && cx.time() < self.backlog_until {
+            return;
+        }
         let time = cx.cluster_time();
         for (key, siblings) in records {
             if is_old(&siblings, time.for_reads, reap_after) {
