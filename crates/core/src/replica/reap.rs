@@ -97,6 +97,8 @@ pub(crate) struct Reaper {
     due_timer: Option<Instant>,
     /// Until when new candidates are hurried, because the queue was half full.
     backlog_until: Instant,
+    /// When the timer last started a scan.
+    scanned_at: Instant,
     /// The cursor of the scan for tombstones: the key after which its next page starts. `None` if the last
     /// scan has finished.
     scan: Option<Option<Key>>,
@@ -192,7 +194,13 @@ impl Reaper {
                 self.abandon(round);
             }
         }
-        self.scan.get_or_insert(None);
+        // With a backlog, frequent scans would read each tombstone many times before it is old enough.
+        if cx.time()
+            >= self.backlog_until.min(self.scanned_at + cx.env.config.reap_after.unwrap_or_default() * 2)
+        {
+            self.scanned_at = cx.time();
+            self.scan.get_or_insert(None);
+        }
         self.proceed(cx);
     }
 
