@@ -15,6 +15,25 @@ pub struct BuiltInScenario {
 
 pub static BUILT_IN: &[BuiltInScenario] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 
+/// The folders whose scenarios are meant for users, in the order in which they are listed. The others test
+/// Cartwheel itself.
+const FOLDERS_FOR_USERS: [&str; 7] = ["lessons", "", "studies", "sweeps", "claims", "datatypes", "workloads"];
+
+const LESSONS: [&str; 5] =
+    ["lesson-partitioning", "lesson-versions", "lesson-hints", "lesson-merkle", "lesson-gossip"];
+
+/// Returns the scenarios that are meant for users, starting with the lessons in their order.
+pub fn for_users() -> Vec<&'static BuiltInScenario> {
+    let mut found = Vec::new();
+    for folder in FOLDERS_FOR_USERS {
+        found.extend(BUILT_IN.iter().filter(|scenario| scenario.folder == folder));
+    }
+    found.sort_by_key(|scenario| {
+        LESSONS.iter().position(|name| *name == scenario.name).unwrap_or(LESSONS.len())
+    });
+    found
+}
+
 /// The minimum similarity for suggesting a built-in name in place of a mistyped one.
 const SIMILARITY_MIN: f64 = 0.8;
 
