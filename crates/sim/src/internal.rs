@@ -20,7 +20,9 @@ pub use crate::simulator::{NodeStep, Observers, StepCause, application, nemesis}
 /// The sections of a text report, for commands that combine them with their own rows.
 pub mod text {
     pub use crate::explanation::report::text::checks::{broken, example, exemptions, judges};
-    pub use crate::explanation::report::text::faults::{injected, injected_briefly, missed_fault};
+    pub use crate::explanation::report::text::faults::{
+        injected, injected_briefly, missed_fault, whole_faults,
+    };
     pub use crate::explanation::report::text::verdict::verdict;
     pub use crate::explanation::report::text::{details, overview, row};
     pub use crate::explanation::words::{and, milliseconds, plural};
@@ -28,3 +30,5 @@ pub mod text {
 
 /// Whether the simulator was compiled with optimizations.
 pub const IS_OPTIMIZED: bool = option_env!("CARTWHEEL_BUILD_IS_OPTIMIZED").is_some();
+
+pub use crate::scenario::suggestions::sections_with;

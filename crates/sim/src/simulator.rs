@@ -143,7 +143,7 @@ impl<'a> Simulator<'a> {
             rest: RestPhase::default(),
             oracle: Oracle::new(scenario),
             checkpoints: Checkpoints::default(),
-            meter: Meter::new(scenario),
+            meter: Meter::default(),
             audience: Audience::new(observers, scenario, &nodes, &clients),
             nodes,
             clients,
@@ -180,6 +180,12 @@ impl<'a> Simulator<'a> {
         self.begin();
         let mut end = self.scenario.duration.ns() + self.scenario.settle.ns();
         while let Some(at) = self.agenda.next_time() {
+            if at > end
+                && self.scenario.settles_while_progressing()
+                && self.rest.extends(self.meter.repairs())
+            {
+                end += self.scenario.settle.ns();
+            }
             let is_over = at > self.agenda.stop_at_ns
                 || (at > end && !self.rest.has_begun() && !self.has_application_delayed_settling(at));
             if is_over || self.rest.is_over() {

@@ -6,7 +6,8 @@ use serde::de::DeserializeOwned;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use self::source::{Source, ValueError};
+use self::source::Source;
+pub use self::source::{Problem, ValueError};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mistake {
@@ -21,30 +22,13 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
     deserialize(document(text)?)
 }
 
-/// Conditional defaults: if a file has the key at path `given`, the entries of `keys` (TOML text) are added
-/// to the table at path `table` unless already set.
-pub struct Defaults {
-    pub given: &'static str,
-    pub table: &'static str,
-    pub keys: &'static str,
-}
-
-/// Deserializes one file into two types. `B` gets the `(section, key)` pairs in `paths`, and `A` gets
+/// Deserializes one document into two types. `B` gets the `(section, key)` pairs in `paths`, and `A` gets
 /// everything else.
-pub fn parse_split<A: DeserializeOwned, B: DeserializeOwned>(
-    text: &str,
+pub fn split<A: DeserializeOwned, B: DeserializeOwned>(
+    mut first: DeTable<'_>,
     paths: &[(&str, &str)],
-    defaults: &Defaults,
-) -> Result<(A, B), Mistake> {
-    let mut first = document(text)?;
+) -> Result<(A, B), ValueError> {
     let mut second = DeTable::new();
-    if value_at(&mut first, defaults.given).is_some()
-        && let Some(DeValue::Table(table)) = value_at(&mut first, defaults.table)
-    {
-        for (key, value) in document(defaults.keys)? {
-            table.entry(key).or_insert(value);
-        }
-    }
     let keys_of =
         |section: &str| Vec::from_iter(paths.iter().filter(|path| path.0 == section).map(|path| path.1));
     for (name, section) in first.iter_mut() {
@@ -57,29 +41,25 @@ pub fn parse_split<A: DeserializeOwned, B: DeserializeOwned>(
             }
         }
     }
-    let first = A::deserialize(Source(&DeValue::Table(first))).map_err(|error| {
-        let path = error.path();
-        let mut message = error.message;
-        if let Some((section, _)) = path.rsplit_once('.').filter(|_| error.is_unknown_key) {
-            message.extend(keys_of(section).iter().map(|key| format!(", `{key}`")));
-        }
-        Mistake::Value { path, message }
-    })?;
-    Ok((first, deserialize(second)?))
+    Ok((A::deserialize(Source(&DeValue::Table(first)))?, B::deserialize(Source(&DeValue::Table(second)))?))
 }
 
-/// Returns whether `text` is valid TOML and has a key at `path`.
-pub fn has_key(text: &str, path: &str) -> bool {
-    document(text).is_ok_and(|mut table| value_at(&mut table, path).is_some())
+/// Returns the value at a path such as `fault[1].crash.node`.
+pub fn value_at<'t, 'i>(table: &'t mut DeTable<'i>, path: &str) -> Option<&'t mut DeValue<'i>> {
+    let (part, rest) = path.split_once('.').unwrap_or((path, ""));
+    let (name, index) = part.trim_end_matches(']').split_once('[').unwrap_or((part, ""));
+    let value = match (table.get_mut(name)?.get_mut(), index.parse::<usize>()) {
+        (DeValue::Array(items), Ok(index)) => items.iter_mut().nth(index)?.get_mut(),
+        (value, _) => value,
+    };
+    match (value, rest) {
+        (value, "") => Some(value),
+        (DeValue::Table(inner), _) => value_at(inner, rest),
+        _ => None,
+    }
 }
 
-fn value_at<'t, 'i>(table: &'t mut DeTable<'i>, path: &str) -> Option<&'t mut DeValue<'i>> {
-    let Some((name, rest)) = path.split_once('.') else { return Some(table.get_mut(path)?.get_mut()) };
-    let DeValue::Table(inner) = table.get_mut(name)?.get_mut() else { return None };
-    value_at(inner, rest)
-}
-
-fn document(text: &str) -> Result<DeTable<'_>, Mistake> {
+pub fn document(text: &str) -> Result<DeTable<'_>, Mistake> {
     let document = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
         Mistake::Syntax { line: line_of(text, start), message: one_line(error.message()) }

@@ -22,8 +22,16 @@ pub struct ValueError {
     /// The keys and indexes that lead to the value, in reverse order: `.node`, `.crash`, `[1]`, `.fault`.
     steps: Vec<String>,
     pub message: String,
-    /// Whether the key is unknown, in which case the message ends with the list of allowed keys.
-    pub is_unknown_key: bool,
+    pub problem: Problem,
+}
+
+#[derive(Debug)]
+pub enum Problem {
+    MissingKey(&'static str),
+    /// The last key of the path is not one of these. The message ends with their list.
+    UnknownKey(&'static [&'static str]),
+    UnknownVariant(String, &'static [&'static str]),
+    Other,
 }
 
 impl ValueError {
@@ -44,11 +52,28 @@ impl ValueError {
 
 impl Error for ValueError {
     fn custom<T: Display>(message: T) -> Self {
-        Self { steps: Vec::new(), message: message.to_string(), is_unknown_key: false }
+        Self { steps: Vec::new(), message: message.to_string(), problem: Problem::Other }
     }
 
     fn unknown_field(field: &str, expected: &'static [&'static str]) -> Self {
-        Self { is_unknown_key: true, ..Self::custom(serde::de::value::Error::unknown_field(field, expected)) }
+        Self {
+            problem: Problem::UnknownKey(expected),
+            ..Self::custom(serde::de::value::Error::unknown_field(field, expected))
+        }
+    }
+
+    fn unknown_variant(variant: &str, expected: &'static [&'static str]) -> Self {
+        Self {
+            problem: Problem::UnknownVariant(variant.into(), expected),
+            ..Self::custom(serde::de::value::Error::unknown_variant(variant, expected))
+        }
+    }
+
+    fn missing_field(field: &'static str) -> Self {
+        Self {
+            problem: Problem::MissingKey(field),
+            ..Self::custom(serde::de::value::Error::missing_field(field))
+        }
     }
 }
 
@@ -104,7 +129,7 @@ impl<'de> Deserializer<'de> for Source<'_> {
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         _name: &'static str,
-        _variants: &'static [&'static str],
+        variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, ValueError> {
         match self.0 {
@@ -115,17 +140,40 @@ impl<'de> Deserializer<'de> for Source<'_> {
                     (Some((name, content)), None) => {
                         visitor.visit_enum(Variant { name: name.get_ref(), content: Some(content.get_ref()) })
                     }
-                    (None, _) => Err(ValueError::custom("wanted exactly 1 element, found 0 elements")),
-                    _ => Err(ValueError::custom("wanted exactly 1 element, more than 1 element")),
+                    (None, _) => {
+                        Err(ValueError::custom(format!("empty; expected one of `{}`", variants.join("`, `"))))
+                    }
+                    _ => Err(several_variants(table, variants)),
                 }
             }
-            _ => Err(ValueError::custom("wanted string or table")),
+            _ if variants.contains(&"fixed") => {
+                Err(ValueError::custom("expected a duration such as \"50ms\", or a distribution"))
+            }
+            _ => Err(ValueError::custom(format!("expected one of `{}`", variants.join("`, `")))),
         }
     }
 
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct seq tuple
         tuple_struct map struct identifier ignored_any
+    }
+}
+
+/// Returns the error for a table with several entries where an enum is expected.
+fn several_variants(table: &toml::de::DeTable<'_>, variants: &'static [&'static str]) -> ValueError {
+    let (known, unknown): (Vec<&str>, Vec<&str>) =
+        table.keys().map(|key| key.get_ref().as_ref()).partition(|key| variants.contains(key));
+    match (&known[..], &unknown[..]) {
+        (_, []) => ValueError::custom("several kinds; allowed: one of them"),
+        ([kind, ..], [key, ..]) => {
+            let message =
+                format!("not allowed beside `{kind}`; move it into that table, or to its own section");
+            ValueError::custom(message).within_key(key)
+        }
+        ([], _) => ValueError::custom(format!(
+            "no kind; put these keys into a table such as `{} = {{ ... }}`",
+            variants[0]
+        )),
     }
 }
 

@@ -23,6 +23,28 @@ impl Table {
         self.push(cells.iter().map(ToString::to_string).collect());
     }
 
+    /// Formats the table. One that is wider than the terminal becomes several, which repeat the first `keys` columns.
+    pub fn fitted(&self, keys: usize) -> String {
+        let size = console::Term::stdout().size_checked();
+        self.split(keys, size.map_or(usize::MAX, |(_, columns)| columns.into()))
+    }
+
+    fn split(&self, keys: usize, width: usize) -> String {
+        let part = |from: usize, to: usize| {
+            Self { rows: self.rows.iter().map(|row| [&row[..keys], &row[from..to]].concat()).collect() }
+                .to_string()
+        };
+        let mut parts = Vec::new();
+        let mut from = keys;
+        while from < self.rows[0].len() {
+            let fits = |to: &usize| part(from, *to).lines().all(|line| line.chars().count() <= width);
+            let to = (from + 2..=self.rows[0].len()).rev().find(fits).unwrap_or(from + 1);
+            parts.push(part(from, to));
+            from = to;
+        }
+        parts.join("\n\n")
+    }
+
     pub fn is_empty(&self) -> bool {
         self.rows.len() == 1
     }

@@ -1,5 +1,6 @@
 //! Arguments shared by several simulator commands.
 
+use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
 use cartwheel_core::flaw::Flaw;
@@ -75,6 +76,24 @@ pub fn shard(text: &str) -> Result<Shard, String> {
         (1..=of).contains(&shard).then_some(Shard { shard, of })
     });
     shard.ok_or_else(|| "expected I/N with 1 <= I <= N, such as 3/20".into())
+}
+
+/// The seeds of a campaign.
+#[derive(Clone)]
+pub enum Seeds {
+    Range(Range<u64>),
+    /// Consecutive seeds from this random one.
+    Fresh(u64),
+}
+
+/// Parses `fresh`, or what [`seeds`] accepts.
+pub fn campaign_seeds(text: &str) -> Result<Seeds, String> {
+    // Small enough for every JSON reader.
+    const FRESH_SEED_MAX: u64 = 1 << 40;
+    match text {
+        "fresh" => Ok(Seeds::Fresh(RandomState::new().hash_one(0) % FRESH_SEED_MAX)),
+        _ => seeds(text).map(Seeds::Range).map_err(|error| error + ", or `fresh`"),
+    }
 }
 
 /// Parses `FROM..TO`, or a count of seeds starting at 0. An empty range is an error.

@@ -14,7 +14,7 @@ use cartwheel_sim::scenario::PlantedBug;
 
 use self::export::Export;
 use super::arguments::{flaws, refuse_leader};
-use super::scenario;
+use super::settings::{ScenarioPath, Settings};
 use super::sim::with_progress;
 use crate::common::files::protect_scenario;
 use crate::common::output::{CommandResult, print_line};
@@ -22,15 +22,17 @@ use crate::common::output::{CommandResult, print_line};
 #[derive(clap::Args)]
 #[command(after_help = "Exit status: 0 after Ctrl-C or an export, 2 on bad input.")]
 pub struct Args {
-    /// Scenario file (TOML), or the name of a built-in scenario (see `cartwheel sim list`).
-    scenario: PathBuf,
+    #[command(flatten)]
+    scenario: ScenarioPath,
+    #[command(flatten)]
+    settings: Settings,
     /// Random seed. Defaults to the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
     /// Plant a known bug in every node to see its effects.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
-    /// accepted too; see crates/core/src/flaw.rs for their names.
+    /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
+    /// describes them.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// Port to listen on at 127.0.0.1. Defaults to any free port.
@@ -49,8 +51,9 @@ pub struct Args {
 }
 
 pub fn run(args: Args) -> CommandResult {
-    protect_scenario(&args.scenario, &args.export)?;
-    let scenario = scenario::load(&args.scenario)?.with_bug(args.flaw);
+    let file = args.scenario.required()?;
+    protect_scenario(file, &args.export)?;
+    let scenario = args.settings.load(file)?.with_bug(args.flaw);
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
     let open = || {
         let report = with_progress(&scenario, |now_ns| {
@@ -64,7 +67,7 @@ pub fn run(args: Args) -> CommandResult {
         Ok::<_, cartwheel_explorer::Error>(explorer)
     };
     if let Some(path) = &args.export {
-        let export = Export::prepare(&args.scenario, seed, args.flaw)?;
+        let export = Export::prepare(file, &args.settings, seed, args.flaw)?;
         return export.write(path, open()?.report());
     }
     refuse_leader(&scenario, "`cartwheel explore`")?;

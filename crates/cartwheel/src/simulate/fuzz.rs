@@ -20,8 +20,9 @@ use cartwheel_sim::scenario::PlantedBug;
 
 use self::findings::{Findings, StopReason};
 use self::triage::Triage;
-use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader, seeds, shard};
+use super::arguments::{Seeds, SwarmArgs, campaign_seeds, flaw_option, flaws, refuse_leader, shard};
 use super::rows::print_rows;
+use super::settings::{ScenarioPath, Settings};
 use super::watch::Watch;
 use super::why::WhyArgs;
 use super::{rerun, scenario, watch};
@@ -31,20 +32,22 @@ use crate::common::output::{CommandResult, print_line, print_progress, shell_pat
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if all seeds behave as expected, 1 if a seed fails or nothing was checked, 2 on bad input. On SIGINT or \
+    mut_group("any_scenario", |group| group.conflicts_with("swarm")),
+    after_help = "Without a scenario, each seed generates its own cluster, network, workload and faults (the swarm).\n\n\
+    Exit status: 0 if all seeds behave as expected, 1 if a seed fails or nothing was checked, 2 on bad input. On SIGINT or \
                   SIGTERM, the command writes its findings so far and then terminates with that signal."
 )]
 pub struct Args {
-    /// Scenario to run with each seed (a file or a built-in name).
-    ///
-    /// By default, each seed generates its own cluster, network, workload and faults (the general swarm).
-    #[arg(long, conflicts_with = "swarm")]
-    scenario: Option<PathBuf>,
+    #[command(flatten)]
+    scenario: ScenarioPath,
+    #[command(flatten)]
+    settings: Settings,
     #[command(flatten)]
     swarm: SwarmArgs,
-    /// Seeds to run, as FROM..TO (excluding TO) or as a count starting from 0.
-    #[arg(long, default_value = "0..100", value_parser = seeds)]
-    seeds: Range<u64>,
+    /// Seeds to run, as FROM..TO (excluding TO) or as a count starting from 0. `fresh` runs new seeds until
+    /// --budget ends, or 100 without it.
+    #[arg(long, default_value = "0..100", value_parser = campaign_seeds)]
+    seeds: Seeds,
     /// Only run every Nth seed, starting with the Ith, to split the work across N machines.
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<Shard>,
@@ -59,8 +62,8 @@ pub struct Args {
     keep_going: bool,
     /// Plant a known bug in every node to check that the simulator finds it.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
-    /// accepted too; see crates/core/src/flaw.rs for their names.
+    /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
+    /// describes them.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// Use coverage-guided fuzzing, with the corpus in this directory.
@@ -107,11 +110,11 @@ pub struct Args {
 }
 
 pub fn run(args: &Args) -> CommandResult {
-    let scenario = args.scenario.as_deref().map(scenario::load).transpose()?;
+    let scenario = args.settings.load_any(args.scenario.path())?;
     for (option, is_given) in [("--flaw", args.flaw.is_some()), ("--corpus", args.corpus.is_some())] {
         scenario.iter().filter(|_| is_given).try_for_each(|scenario| refuse_leader(scenario, option))?;
     }
-    args.scenario.iter().try_for_each(|path| files::protect_scenario(path, &args.junit))?;
+    args.scenario.path().iter().try_for_each(|path| files::protect_scenario(path, &args.junit))?;
     // Check the path now, rather than reporting a typo after hours of work.
     args.junit.as_deref().map_or(Ok(()), files::prepare)?;
     let mut corpus = args.corpus.as_deref().map(load_corpus).transpose()?;
@@ -122,7 +125,13 @@ pub fn run(args: &Args) -> CommandResult {
     warn_if_slow();
     let began = Instant::now();
     let watch = Watch::default();
-    let (campaign, totals) = search::search(args, scenario.as_ref(), corpus.as_mut(), &watch);
+    if let Seeds::Fresh(first) = args.seeds {
+        print_progress(&row("seeds", format!("fresh, from {first}")));
+    }
+    let (mut campaign, totals) = search::search(args, scenario.as_ref(), corpus.as_mut(), &watch);
+    if let (Some(scenario), Some(report), None) = (&scenario, campaign.failures.first_mut(), &corpus) {
+        args.scenario_of_seed(Some(scenario), report.seed).diagnose_settle(report);
+    }
     let mut findings = Findings::new(args, &campaign, totals, began.elapsed(), watch.unfinished());
     if args.prints_data() && findings.stopped_by == Some(StopReason::Signal) {
         findings.stop_note().iter().for_each(print_progress);
@@ -148,6 +157,22 @@ pub fn run(args: &Args) -> CommandResult {
 }
 
 impl Args {
+    fn seeds(&self) -> Range<u64> {
+        match self.seeds {
+            Seeds::Range(ref range) => range.clone(),
+            Seeds::Fresh(first) => first..first + if self.is_endless() { 1 << 40 } else { 100 },
+        }
+    }
+
+    /// Returns whether only the budget ends the campaign.
+    fn is_endless(&self) -> bool {
+        matches!(self.seeds, Seeds::Fresh(_)) && self.budget.is_some()
+    }
+
+    /// Returns the arguments that select the scenario of a file, which has the changed settings unless it is the user's.
+    fn select(&self, path: &Path) -> String {
+        if Some(path) == self.scenario.path() { self.settings.with_path(path) } else { shell_path(path) }
+    }
     fn prints_data(&self) -> bool {
         self.json || self.digests
     }
@@ -162,8 +187,8 @@ impl Args {
     }
 
     fn replay_command(&self, mutant: Option<&Path>, seed: u64) -> String {
-        let run = match mutant.or(self.scenario.as_deref()) {
-            Some(path) => format!("run {}", shell_path(path)),
+        let run = match mutant.or(self.scenario.path()) {
+            Some(path) => format!("run {}", self.select(path)),
             None => self.swarm.name_and_command().1.to_owned(),
         };
         format!("cartwheel sim {run} --seed {seed}{}", flaw_option(self.flaw))

@@ -26,7 +26,7 @@ pub struct Args {
     scenarios: Option<PathBuf>,
     /// Only plant this bug.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
+    /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
     /// accepted too, if a scenario demonstrates them; see crates/core/src/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,

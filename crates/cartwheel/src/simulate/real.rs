@@ -13,7 +13,7 @@ use cartwheel_sim::scenario::Span;
 
 use self::comparison::Comparison;
 use super::data_file::TableFile;
-use super::{history, operations, scenario};
+use super::{history, operations};
 use crate::common::build::warn_if_slow;
 use crate::common::files::{name_of_run, protect_scenario};
 use crate::common::output::{CommandResult, print_progress, print_report};
@@ -22,8 +22,16 @@ use crate::common::output::{CommandResult, print_progress, print_report};
 #[command(after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run.")]
 pub struct Args {
     /// Scenario files (TOML) or names of built-in scenarios, run one after another.
-    #[arg(required = true)]
+    #[arg(required_unless_present = "scenario")]
     scenarios: Vec<PathBuf>,
+    /// The same as the argument.
+    #[arg(long, hide = true)]
+    scenario: Vec<PathBuf>,
+    #[command(flatten)]
+    settings: super::settings::Settings,
+    /// Seeds to run, as FROM..TO (excluding TO) or as a count starting from 0.
+    #[arg(long, value_parser = super::arguments::seeds, conflicts_with_all = ["seed", "times"])]
+    seeds: Option<std::ops::Range<u64>>,
     /// Random seed for clients and faults. Defaults to the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
@@ -62,15 +70,17 @@ pub struct Args {
 }
 
 pub fn run(args: &Args) -> CommandResult {
-    if args.operations.is_some() && (args.times > 1 || args.scenarios.len() > 1) {
+    let paths = [&args.scenarios[..], &args.scenario].concat();
+    let times = args.seeds.as_ref().map_or(args.times, |seeds| seeds.end - seeds.start);
+    if args.operations.is_some() && (times > 1 || paths.len() > 1) {
         return Err("--operations requires a single run; specify one scenario, without --times".into());
     }
-    if args.history.is_some() && (args.times > 1 || args.scenarios.len() > 1) {
+    if args.history.is_some() && (times > 1 || paths.len() > 1) {
         return Err("--history requires a single run; specify one scenario, without --times".into());
     }
-    protect_scenario(&args.scenarios[0], args.operations.iter().chain(&args.history))?;
+    protect_scenario(&paths[0], args.operations.iter().chain(&args.history))?;
     args.history.iter().try_for_each(|path| history::check(path))?;
-    let scenarios = args.scenarios.iter().map(|path| Ok(with_duration(scenario::load(path)?, args.duration)));
+    let scenarios = paths.iter().map(|path| Ok(with_duration(args.settings.load(path)?, args.duration)));
     let scenarios: Vec<Scenario> = scenarios.collect::<Result<_, String>>()?;
     let network = if args.loopback { NetworkKind::Loopback } else { NetworkKind::detect() };
     if network == NetworkKind::Loopback && !args.loopback {
@@ -82,7 +92,7 @@ pub fn run(args: &Args) -> CommandResult {
     let mut all_green = true;
     for scenario in &scenarios {
         let first = args.seed.or(scenario.seed).unwrap_or(1);
-        for seed in first..first.saturating_add(args.times) {
+        for seed in args.seeds.clone().unwrap_or(first..first.saturating_add(times)) {
             all_green &= play_once(args, scenario, seed, network)?;
         }
     }
@@ -104,7 +114,9 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     let rows = Arc::new(Rows(Mutex::new(Ok(table))));
     let mut temporary = None;
     let dir = match &args.dir {
-        Some(dir) if args.times > 1 || args.scenarios.len() > 1 => {
+        Some(dir)
+            if args.times > 1 || args.seeds.is_some() || args.scenarios.len() + args.scenario.len() > 1 =>
+        {
             dir.join(name_of_run(&scenario.name, seed))
         }
         Some(dir) => dir.clone(),

@@ -7,9 +7,10 @@ use cartwheel_sim::replay::Question;
 use cartwheel_sim::scenario::PlantedBug;
 
 use super::arguments::{flaws, refuse_leader};
+use super::flight;
 use super::flight::TimeArg;
 use super::record::TraceArgs;
-use super::{flight, scenario};
+use super::settings::{ScenarioPath, Settings};
 use crate::common::output::{CommandResult, print_report};
 
 #[derive(clap::Args)]
@@ -17,22 +18,23 @@ use crate::common::output::{CommandResult, print_report};
     after_help = "Exit status: 0 if the state was shown, 1 if a recorded node behaves differently in the replay, 2 on bad input."
 )]
 pub struct Args {
-    /// Scenario file (TOML), or the name of a built-in scenario.
-    #[arg(required_unless_present = "flight")]
-    scenario: Option<PathBuf>,
+    #[command(flatten)]
+    scenario: ScenarioPath,
+    #[command(flatten)]
+    settings: Settings,
     /// Replay flight recordings of real nodes instead of a scenario.
     ///
     /// The directories, such as the data directories of several nodes, are searched recursively. Every input
     /// is re-executed and every output is compared with the recording.
-    #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["scenario", "seed", "flaw"])]
+    #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["any_scenario", "set", "seed", "flaw"])]
     flight: Vec<PathBuf>,
     /// Random seed. Defaults to the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
     /// Plant a known bug in every node to see its effects.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
-    /// accepted too; see crates/core/src/flaw.rs for their names.
+    /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
+    /// describes them.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// Simulated time at which to stop, such as 2.31s, 850ms or `1m 3s`. Defaults to the end of the run.
@@ -42,7 +44,7 @@ pub struct Args {
     #[arg(long, value_name = "TIME")]
     until: Option<TimeArg>,
     /// Start time of the report or trace with --flight. Defaults to 30 s before its end.
-    #[arg(long, value_name = "TIME", conflicts_with = "scenario")]
+    #[arg(long, value_name = "TIME", conflicts_with = "any_scenario")]
     since: Option<TimeArg>,
     /// Show the state of this key, such as carts/cart-1. Without --flight, defaults to an overview of all
     /// keys.
@@ -57,7 +59,7 @@ pub struct Args {
     /// With --flight, write an HTML report with a space-time diagram of all nodes' inputs and outputs.
     ///
     /// For a scenario, use `cartwheel sim run --report`.
-    #[arg(long, value_name = "FILE", conflicts_with = "scenario")]
+    #[arg(long, value_name = "FILE", conflicts_with = "any_scenario")]
     report: Option<PathBuf>,
     #[command(flatten)]
     trace: TraceArgs,
@@ -65,7 +67,7 @@ pub struct Args {
 
 pub fn run(args: &Args) -> CommandResult {
     let trace = args.trace.requested()?;
-    let Some(path) = &args.scenario else {
+    let Some(path) = args.flight.is_empty().then(|| args.scenario.required()).transpose()? else {
         let query = flight::Query {
             flight: &args.flight,
             until: args.until,
@@ -78,7 +80,7 @@ pub fn run(args: &Args) -> CommandResult {
         return Ok(flight::replay(&query, trace)?);
     };
     crate::common::files::protect_scenario(path, &args.trace.trace)?;
-    let scenario = scenario::load(path)?;
+    let scenario = args.settings.load(path)?;
     refuse_leader(&scenario, "`cartwheel replay`")?;
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
     let until = match args.until {

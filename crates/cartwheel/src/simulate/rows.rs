@@ -39,7 +39,7 @@ pub fn print_explanation(report: &Report, cause: Option<&Cause>) {
     }
 }
 
-fn columns() -> usize {
+pub fn columns() -> usize {
     let size = console::Term::stdout().size_checked();
     size.map_or(COLUMNS_DEFAULT, |(_, columns)| usize::from(columns).clamp(60, 110))
 }

@@ -13,21 +13,24 @@ use serde::Serialize;
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
 use super::rows::{print_command, print_explanation, print_row, print_rows};
+use super::settings::{ScenarioPath, Settings};
 use super::why::WhyArgs;
-use super::{rerun, scenario, watch};
+use super::{rerun, watch};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, counted, print_progress, progress_bar, shell_path};
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if a smaller scenario was written, 1 if the run does not fail, 2 on bad input."
+    mut_group("any_scenario", |group| group.conflicts_with("swarm")),
+    after_help = "Without a scenario, the seed generates one, as in `cartwheel fuzz`.\n\n\
+    Exit status: 0 if a smaller scenario was written, 1 if the run does not fail, 2 on bad input."
 )]
 pub struct Args {
-    /// Failing scenario (a file or a built-in name). Defaults to the seed's random scenario (the general
-    /// swarm).
-    #[arg(long, conflicts_with = "swarm")]
-    scenario: Option<PathBuf>,
+    #[command(flatten)]
+    scenario: ScenarioPath,
+    #[command(flatten)]
+    settings: Settings,
     #[command(flatten)]
     swarm: SwarmArgs,
     /// Failing seed. Defaults to the seed in the file, or 1.
@@ -35,15 +38,15 @@ pub struct Args {
     seed: Option<u64>,
     /// Planted bug that causes the failure; the shrunk scenario does not fail without it.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
-    /// accepted too; see crates/core/src/flaw.rs for their names.
+    /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
+    /// describes them.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// File to write the shrunk scenario to.
     #[arg(short, long, default_value = "shrunk.toml")]
     output: PathBuf,
     /// Time limit for shrinking; the smallest scenario found by then is written.
-    #[arg(long, default_value = "1m", value_parser = humantime::parse_duration)]
+    #[arg(long, visible_alias = "shrink", default_value = "1m", value_parser = humantime::parse_duration)]
     budget: Duration,
     #[command(flatten)]
     why: WhyArgs,
@@ -53,7 +56,8 @@ pub struct Args {
 }
 
 pub fn run(args: &Args) -> CommandResult {
-    let scenario = args.scenario.as_deref().map(scenario::load).transpose()?;
+    let scenario = args.settings.load_any(args.scenario.path())?;
+    args.scenario.path().iter().try_for_each(|path| files::protect_scenario(path, [&args.output]))?;
     let seed = args.seed.or_else(|| scenario.as_ref().and_then(|scenario| scenario.seed)).unwrap_or(1);
     let swarm = || args.swarm.scenario(seed);
     let scenario = scenario.unwrap_or_else(swarm).with_bug(args.flaw);
@@ -164,13 +168,13 @@ fn summary(seed: u64, shrunk: &Shrunk) -> String {
     let size = match runs {
         ..=2 => format!("not at all: the file contains the whole run of seed {seed}"),
         _ => format!(
-            "seed {seed} to {}, {} and {} in {}",
+            "seed {seed} to {}, {} and {} in {} of simulated time",
             counted(scenario.cluster.nodes as usize, "node"),
             counted(scenario.fault.len(), "fault"),
             counted(scenario.visit.len(), "visit"),
             scenario.duration
         ),
     };
-    let limit = if shrunk.is_cut_short { "; the search was cut short" } else { "" };
+    let limit = if shrunk.is_cut_short { "; the search was cut short, so try a longer --shrink" } else { "" };
     format!("{size}{limit}")
 }

@@ -13,18 +13,40 @@ use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{OperationRow, Report};
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
+use super::list;
 use super::record::{Trace, TraceArgs, write_file};
 use super::rows::{print_command, print_explanation, print_rows};
+use super::settings::{ScenarioPath, Settings};
 use super::why::WhyArgs;
 use super::{history, operations, scenario, timeline};
 use crate::common::files;
 use crate::common::output::{
-    CommandResult, print_line, print_progress, print_success, progress_bar, shell_path, to_json,
+    CommandResult, print_line, print_progress, print_success, progress_bar, to_json,
 };
-use crate::common::table::Table;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const PROGRESS_DELAY: Duration = Duration::from_secs(1);
+
+const EXAMPLE: &str = r#"A scenario file states only what matters. Every line of this one is optional:
+
+  duration = "10s"
+  [cluster]
+  nodes = 5
+  w = 2             # likewise n and r
+  [network]
+  latency = "5ms"
+  [workload.cart]   # or registers, counters, data_types, ycsb
+  clients = 5
+  think = "50ms"    # or rate = 100, per second
+  [[fault]]
+  crash = { at = "1s", lasts = "2s", node = "n1" }   # or kill, pause, wipe_disk
+  [[fault]]
+  partition = { at = "4s", lasts = "2s", side = ["n1", "n2"] }
+  [nemesis]         # random faults, each with its weight
+  every = "2s"
+  crash = 1
+
+`cartwheel sim list faults` has more examples, and `sim list --show NAME` prints one."#;
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -33,9 +55,12 @@ pub enum Command {
     /// With the same build, a given scenario and seed produce the same trace digest on every machine.
     ///
     /// Exit status: 0 if the scenario's expectations are met, 1 if not, 2 on bad input.
+    #[command(after_help = EXAMPLE)]
     Run {
-        /// Scenario file (TOML), or the name of a built-in scenario (see `cartwheel sim list`).
-        scenario: PathBuf,
+        #[command(flatten)]
+        scenario: ScenarioPath,
+        #[command(flatten)]
+        settings: Settings,
         /// Random seed. Defaults to the seed in the file, or 1.
         #[arg(long)]
         seed: Option<u64>,
@@ -43,11 +68,7 @@ pub enum Command {
         output: OutputArgs,
     },
     /// List the built-in scenarios, whose names can be used wherever a scenario file is expected.
-    List {
-        /// Print this scenario's file instead, for example to edit a copy.
-        #[arg(long, value_name = "NAME")]
-        show: Option<String>,
-    },
+    List(list::Args),
     /// Run the random scenario generated from a seed.
     ///
     /// `cartwheel fuzz` runs many of these (the general swarm).
@@ -77,8 +98,8 @@ pub struct OutputArgs {
     why: WhyArgs,
     /// Plant a known bug in every node to check that the simulator finds it.
     ///
-    /// The values listed here are bugs that real systems have had. The additional bugs that tests use are
-    /// accepted too; see crates/core/src/flaw.rs for their names.
+    /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
+    /// describes them.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
     /// Write the run and all its messages as a single HTML page. For a failure, the page opens at the cause.
@@ -96,13 +117,17 @@ pub struct OutputArgs {
     history: Option<PathBuf>,
     #[command(flatten)]
     trace: TraceArgs,
+    /// Accepted as in `sweep`, although these files are always overwritten.
+    #[arg(long = "force", hide = true)]
+    _force: bool,
 }
 
 pub fn run(command: Command) -> CommandResult {
     match command {
-        Command::Run { scenario, seed, output } => {
+        Command::Run { scenario, settings, seed, output } => {
+            let path = scenario.required()?;
             files::protect_scenario(
-                &scenario,
+                path,
                 output
                     .report
                     .iter()
@@ -111,17 +136,12 @@ pub fn run(command: Command) -> CommandResult {
                     .chain(&output.plot)
                     .chain(&output.trace.trace),
             )?;
-            let subcommand = format!("run {}", shell_path(&scenario));
-            let scenario = scenario::load(&scenario)?;
+            let subcommand = format!("run {}", settings.with_path(path));
+            let scenario = settings.load(path)?;
             let seed = seed.or(scenario.seed).unwrap_or(1);
             run_scenario(scenario, seed, &subcommand, &output)
         }
-        Command::List { show: Some(name) } => print_success(&scenario::text(&name)?.trim_end()),
-        Command::List { show: None } => {
-            let mut table = Table::new(["scenario", "folder", "about"]);
-            scenario::list()?.into_iter().for_each(|row| table.push(row.into()));
-            print_success(&table)
-        }
+        Command::List(args) => list::run(&args),
         Command::Swarm { seed, swarm, show: true, output } => {
             let mut scenario = swarm.scenario(seed).with_bug(output.flaw);
             scenario.seed = Some(seed);
@@ -156,8 +176,13 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         .filter(|(_, is_given)| *is_given)
         .try_for_each(|(option, _)| refuse_leader(&scenario, option))?;
     let scenario = scenario.with_bug(output.flaw);
-    let (report, recording) =
+    output.plot.iter().try_for_each(|path| files::check_plot(path))?;
+    if let Some(path) = output.report.as_deref().filter(|path| !files::directory(path).is_dir()) {
+        return Err(format!("--report {}: cannot write it: its folder does not exist", path.display()).into());
+    }
+    let (mut report, recording) =
         with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
+    scenario.diagnose_settle(&mut report);
     let explain = || output.why.explain(&scenario, &report);
     let cause = if output.json {
         let cause = (output.why.why_seeds.is_some() || output.report.is_some()).then(explain).flatten();
@@ -169,8 +194,17 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
     } else {
         // Finding the cause can take seconds, so print the verdict first.
         print_rows(text::verdict(&report));
-        let cause = explain();
-        print_explanation(&report, cause.as_ref());
+        let is_explained = report.measurements.settle_needed_us.is_some();
+        let cause = if is_explained { None } else { explain() };
+        if !is_explained {
+            print_explanation(&report, cause.as_ref());
+        }
+        if let Some(flaw) = intended_flaw(&scenario).filter(|_| output.flaw.is_none()) {
+            print_rows([text::row(
+                "note",
+                format!("this scenario shows a planted bug; add --flaw {flaw} to see it"),
+            )]);
+        }
         if cause.is_some() || !report.expectations_hold {
             let flaw = flaw_option(output.flaw);
             print_command("replay", &format!("cartwheel sim {subcommand} --seed {seed}{flaw}"));
@@ -190,6 +224,12 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         print_progress(&format!("report        {}", path.display()));
     }
     Ok(ExitCode::from(u8::from(!report.expectations_hold)))
+}
+
+/// Returns the planted bug that a scenario of the museum, or a shrunk one, is about.
+fn intended_flaw(scenario: &Scenario) -> Option<String> {
+    let of_museum = scenario.museum.as_ref().map(|museum| museum.flaw.to_string());
+    of_museum.or_else(|| scenario.origin.as_ref()?.flaw().map(str::to_owned))
 }
 
 /// Runs the scenario while writing the requested files. After a write error, that file is skipped but the run

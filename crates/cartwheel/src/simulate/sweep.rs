@@ -22,7 +22,7 @@ use cartwheel_sim::internal::fuzz::Shard;
 use self::comparison::ComparisonArgs;
 use self::plan::Plan;
 use self::samples::Samples;
-use self::vary::VariedSetting;
+pub use self::vary::VariedSetting;
 use super::data_file::frame::{Cell, Frame, json};
 use super::watch::{OrderedLines, Watch};
 use super::{arguments, data_file, watch};
@@ -53,15 +53,23 @@ enum Command {
 struct SweepArgs {
     /// Scenario files (TOML) or names of built-in scenarios. Multiple scenarios count as one more varied
     /// setting, after all others.
-    #[arg(required = true, value_name = "SCENARIO")]
+    #[arg(required_unless_present = "scenario", value_name = "SCENARIO")]
     scenarios: Vec<PathBuf>,
+    /// The same as the argument.
+    #[arg(long, hide = true)]
+    scenario: Vec<PathBuf>,
+    #[command(flatten)]
+    settings: super::settings::Settings,
     /// Setting to vary and its values, such as workload.cart.clients=5,10,20 (can be repeated).
     ///
-    /// PATH is the setting's path in the scenario file; a bare name refers to a setting in `cluster`. VALUES
+    /// PATH is the setting's path in the scenario file; a bare name is enough if only one section has it. VALUES
     /// can be a range: r=1..4 (1, 2, 3) or r=1..=3. Values can be named: 'fault=none=[],crash=[{...}]'. All
     /// combinations of values are run.
     #[arg(long, value_name = "PATH=VALUES")]
     vary: Vec<VariedSetting>,
+    /// Setting that varies together with the first --vary: `--vary r=1,2 --with w=3,2` runs two combinations.
+    #[arg(long, value_name = "PATH=VALUES", requires = "vary", value_parser = VariedSetting::parse_follower)]
+    with: Vec<VariedSetting>,
     /// Seeds for each combination, as FROM..TO (excluding TO) or as a count starting from 0.
     #[arg(long, default_value = "0..100", value_parser = arguments::seeds)]
     seeds: Range<u64>,
@@ -93,19 +101,23 @@ pub fn run(args: &Args) -> CommandResult {
 }
 
 fn sweep(args: &SweepArgs) -> Result<(), String> {
-    let plan = Plan::new(&args.scenarios, &args.vary, args.seeds.clone())?;
+    let paths = [&args.scenarios[..], &args.scenario].concat();
+    let plan = Plan::new(&paths, args)?;
     if let Some(output) = &args.output {
         data_file::check(output, args.force)?;
     }
     args.comparison.check(&plan.columns)?;
     args.comparison.plot.check(&plan.columns, &plan.dimensions(&args.vary))?;
-    let names = args.scenarios.iter().map(|path| path.file_stem().unwrap_or_default().to_string_lossy());
+    let names = paths.iter().map(|path| path.file_stem().unwrap_or_default().to_string_lossy());
     let title = names.collect::<Vec<_>>().join(", ");
     let samples = args.comparison.plot.samples(plan.runs_per_combination());
     watch::catch_signals().map_err(|error| error.to_string())?;
     warn_if_slow();
-    let frame =
-        Frame { rows: run_shard(args, &plan, &samples), columns: plan.columns, metadata: plan.metadata };
+    let frame = Frame {
+        rows: run_shard(args, &plan, &samples),
+        columns: plan.columns.clone(),
+        metadata: plan.metadata.clone(),
+    };
     if frame.rows.is_empty() && watch::signal().is_some() {
         return Ok(());
     }
@@ -116,6 +128,7 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
         data_file::write(&frame, output, args.force)?;
     }
     print_summary(&frame, &args.comparison)?;
+    summary::print_red_runs(&frame, &plan);
     if let Some(output) = &args.output {
         let rows = frame.rows.len();
         let columns = frame.columns.len();
@@ -127,7 +140,7 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
 /// Returns one row per run, ordered by run number regardless of thread scheduling.
 fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>> {
     let runs = args.shard.unwrap_or(Shard::WHOLE).seeds(0..plan.runs);
-    let template = "{bar:30} {pos}/{len} runs, {per_sec}, {eta} left";
+    let template = "{bar:30} {pos}/{len} runs,  {eta} left";
     let planned = args.shard.unwrap_or(Shard::WHOLE).count(&(0..plan.runs));
     let bar = progress_bar(Some(planned), template);
     let watch = Watch::default();
@@ -169,7 +182,7 @@ fn print_summary(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), Strin
     if let Some(table) = summary::summary(frame) {
         print_line(&table);
     }
-    summary::missed_faults(frame).iter().for_each(print_line);
+    super::rows::print_rows(summary::missed_faults(frame));
     comparison.print(frame)
 }
 

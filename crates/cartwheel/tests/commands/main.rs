@@ -3,6 +3,7 @@
 mod bench;
 mod empty_folder;
 mod failed_writes;
+mod first_steps;
 mod fuzz;
 mod reports;
 mod sweep;

@@ -78,9 +78,10 @@ impl Scenario {
     pub(super) fn adopt_real(&mut self, text: &str, is_selected: impl Fn(&str) -> bool) {
         #[derive(Deserialize)]
         struct Stated {
+            #[serde(default)]
             cluster: std::collections::BTreeMap<String, serde::de::IgnoredAny>,
         }
-        let stated = cartwheel_toml::parse::<Stated>(text).expect("the file has a cluster").cluster;
+        let stated = cartwheel_toml::parse::<Stated>(text).expect("the file has been parsed").cluster;
         self.cluster.adopt_real(|key| is_selected(key) && !stated.contains_key(key));
         let retention = real_node().tombstone_retention.filter(|_| !stated.contains_key("reap_after"));
         self.further.cluster.tombstone_retention.get_or_insert(span(retention.unwrap_or_default()));

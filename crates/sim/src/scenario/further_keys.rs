@@ -31,6 +31,9 @@ pub struct FurtherKeys {
     /// Set by [`ScenarioFile::with_bug`] for a bug that is not a `Flaw`.
     #[serde(skip)]
     pub(crate) bug: Option<PlantedBug>,
+    /// Whether the file has no `settle`.
+    #[serde(skip)]
+    pub(crate) has_default_settle: bool,
 }
 
 /// The additional keys of the `[clock]` section.

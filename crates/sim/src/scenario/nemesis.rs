@@ -32,6 +32,15 @@ macro_rules! random_faults {
             /// protocol state.
             #[serde(default, skip_serializing_if = "is_zero")]
             pub coincide: Probability,
+            /// With `false`, faults are not limited to those that the cluster must survive.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub budget: Option<bool>,
+            /// How many nodes may be down at once, instead of `nodes - W`.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub down_max: Option<u32>,
+            /// How many nodes may lose data, instead of `W - 1`.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            pub losses_max: Option<u32>,
         }
 
         /// A kind of fault, which the nemesis picks in proportion to its [weight](NemesisSpec::weights).

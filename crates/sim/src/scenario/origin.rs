@@ -25,6 +25,10 @@ pub struct Origin {
 }
 
 impl Origin {
+    /// Returns the planted bug under which the file was written.
+    pub fn flaw(&self) -> Option<&str> {
+        self.flaw.as_deref()
+    }
     /// Returns the comment, without its `#`, for a file that reproduces the run of `report`.
     pub fn comment(report: &Report) -> String {
         let flaw = report.flaw.as_ref().map(|flaw| format!(" under{WITH_FLAW}{flaw}")).unwrap_or_default();

@@ -5,9 +5,10 @@
 use std::fmt;
 use std::path::Path;
 
-use cartwheel_toml::{Defaults, Mistake, find_line};
+use cartwheel_toml::{Mistake, find_line};
 
 use super::{FurtherKeys, Origin};
+use super::{shorthand, suggestions};
 use crate::internal::Scenario;
 
 /// An invalid or unreadable scenario file. Displayed as `FILE:LINE: KEY: MESSAGE`, omitting the line and key
@@ -69,17 +70,14 @@ impl Scenario {
 
     /// Parses and validates `text`. `file` is the file name used in errors.
     pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
-        check_section_for_file(file, text)?;
-        // The request file supplies the keys and times. Until it is read, faults may refer to any key.
-        let defaults = Defaults {
-            given: "workload.file",
-            table: "workload.registers",
-            keys: "keys = 1_000_000\nrate = 1",
-        };
-        let (scenario, further): (Self, _) = cartwheel_toml::parse_split(text, FurtherKeys::PATHS, &defaults)
+        let mut stated = cartwheel_toml::document(text)
             .map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))?;
+        let (scenario, further) = deserialize(stated.clone())
+            .map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
         let origin = Origin::read(text, scenario.seed.unwrap_or(1));
-        let scenario = Self { further, origin, ..scenario }.with_defaults(text).checked(file, text)?;
+        let mut scenario = Self { further, origin, ..scenario }.with_defaults(text);
+        scenario.derive_unstated(file, &mut stated);
+        let scenario = scenario.checked(file, text)?;
         let checked = scenario
             .check_names()
             .and_then(|()| scenario.check_load())
@@ -101,14 +99,18 @@ impl Scenario {
     }
 }
 
-/// Runs first, because the sections' own errors would ask for keys that a request file replaces.
-fn check_section_for_file(file: &str, text: &str) -> Result<(), ScenarioError> {
-    let has = |path| cartwheel_toml::has_key(text, path);
-    if has("workload.file") && (!has("workload.registers") || has("workload.registers.think")) {
-        let message = "allowed: only with [workload.registers], and without `think`";
-        return Err(ScenarioError::at_key(file, text, "workload.file".into(), message.into()));
+/// Deserializes a document, with its abbreviations and defaults. Errors are `(key, message)` pairs.
+fn deserialize(mut document: toml::de::DeTable<'_>) -> Result<(Scenario, FurtherKeys), (String, String)> {
+    shorthand::expand(&mut document)?;
+    loop {
+        let error = match cartwheel_toml::split(document.clone(), FurtherKeys::PATHS) {
+            Ok(parts) => return Ok(parts),
+            Err(error) => error,
+        };
+        if shorthand::complete(&mut document, &error).is_none() {
+            return Err((error.path(), in_terms_of_toml(&suggestions::explain(&error))));
+        }
     }
-    Ok(())
 }
 
 pub(crate) fn read(path: &Path) -> Result<String, ScenarioError> {
@@ -121,9 +123,6 @@ pub(crate) fn read(path: &Path) -> Result<String, ScenarioError> {
 }
 
 fn in_terms_of_toml(message: &str) -> String {
-    if message.starts_with("wanted exactly 1 element, more than 1") {
-        return "several kinds; allowed: one of them".into();
-    }
     let is_too_large = ["integer `", "too large"].iter().any(|mark| message.contains(mark))
         && !message.contains("integer `-");
     let mut words: Vec<&str> = Vec::new();
@@ -135,6 +134,9 @@ fn in_terms_of_toml(message: &str) -> String {
             "u32" if is_too_large => "a whole number up to 4294967295",
             "u64" if is_too_large => "a whole number below 2^64",
             "u8" | "u32" | "u64" => "a whole number of 0 or more",
+            "sequence" => "list in [brackets]",
+            "map," => "table,",
+            "sequence," => "list,",
             "i64" => "a whole number",
             "struct" if rest.peek() == Some(&"variant") => {
                 rest.nth(1);

@@ -42,6 +42,9 @@ impl Scenario {
             // The released serialization omits this 0, which is not a real node's default.
             cluster.entry("background_pause_factor").or_insert(Value::Integer(0));
         }
+        if self.settles_while_progressing() {
+            whole.remove("settle");
+        }
         let mut text = String::new();
         for key in ["name", "about", "seed", "duration", "settle", "rest", "judge_every"] {
             let seed = self.seed.filter(|_| key == "seed").map(|seed| seed.to_string());

@@ -103,7 +103,7 @@ impl Simulator<'_> {
             .status()
             .into_iter()
             .for_each(|status| self.meter.features.on_request(status, &request));
-        self.nodes[node].client_requests += 1;
+        self.nodes[node].client_requests += u64::from(self.clients.is_measuring(self.agenda.now()));
         let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
         if is_ledger_get || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
             self.handle(node, Input::GetForWrite(request));

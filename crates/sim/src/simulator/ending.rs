@@ -46,6 +46,8 @@ pub(crate) struct RestPhase {
     /// When the cluster converged.
     began_ns: Option<u64>,
     has_drained: bool,
+    /// The total of the cluster's repairs at each extension of `settle`.
+    extensions: Vec<u64>,
     is_over: bool,
     reads: u64,
     pub final_reads: FinalReads,
@@ -53,6 +55,16 @@ pub(crate) struct RestPhase {
 }
 
 impl RestPhase {
+    /// Returns whether `settle` starts again, because the total of `repairs` has grown. Nodes that repair each
+    /// other forever must not keep the run from ending.
+    pub fn extends(&mut self, repairs: u64) -> bool {
+        const EXTENSIONS_MAX: usize = 100;
+        let extends = !self.has_begun()
+            && self.extensions.len() < EXTENSIONS_MAX
+            && self.extensions.last() < Some(&repairs);
+        self.extensions.extend(extends.then_some(repairs));
+        extends
+    }
     pub fn is_over(&self) -> bool {
         self.is_over
     }
@@ -236,7 +248,7 @@ impl Simulator<'_> {
     }
 
     fn time_limit_ns(&self) -> u64 {
-        self.scenario.duration.ns() + self.scenario.settle.ns()
+        self.scenario.duration.ns() + self.scenario.settle.ns() * (1 + self.rest.extensions.len() as u64)
     }
 
     /// Sends the observers their remaining output, and checks the run.
@@ -288,7 +300,9 @@ impl Simulator<'_> {
         report.set_counts(&counts);
         report.set_violations(&promises(self.scenario, &self.oracle));
         report.add_linearizability(self.scenario, &self.clients);
-        report.judge(verdict, self.scenario, self.clients.keys().len() as u64)
+        let mut report = report.judge(verdict, self.scenario, self.clients.keys().len() as u64);
+        report.acked_writes += report.measurements.acked_changes;
+        report
     }
 
     fn unfinished(&self) -> Vec<String> {

@@ -11,6 +11,7 @@ use cartwheel_sim::scenario::PlantedBug;
 use crate::common::output::{CommandResult, print_line};
 use crate::simulate::record::write_file;
 use crate::simulate::scenario;
+use crate::simulate::settings::Settings;
 
 /// The path of a playground to use instead of the built-in one.
 const VARIABLE: &str = "CARTWHEEL_PLAYGROUND";
@@ -24,9 +25,16 @@ pub struct Export {
 
 impl Export {
     /// Fails early if this build or this scenario cannot be exported.
-    pub fn prepare(scenario: &Path, seed: u64, flaw: Option<PlantedBug>) -> Result<Self, String> {
+    pub fn prepare(
+        scenario: &Path,
+        settings: &Settings,
+        seed: u64,
+        flaw: Option<PlantedBug>,
+    ) -> Result<Self, String> {
         let flaw = flaw.map(|flaw| flaw.to_string()).unwrap_or_default();
-        let setup = Setup { text: scenario::read(scenario)?.into_owned(), seed: seed.to_string(), flaw };
+        let text = scenario::read(scenario)?.into_owned();
+        let text = if settings.set.is_empty() { text } else { settings.apply(scenario, &text)?.to_string() };
+        let setup = Setup { text, seed: seed.to_string(), flaw };
         setup.parse().map_err(|error| format!("--export: {error}"))?;
         Ok(Self { playground: playground()?, setup })
     }

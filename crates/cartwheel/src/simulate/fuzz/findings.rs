@@ -98,7 +98,7 @@ impl<'a> Findings<'a> {
         took: Duration,
         unfinished: Vec<String>,
     ) -> Self {
-        let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds);
+        let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds());
         let failures = campaign.failures.iter().map(|report| {
             let mutant = campaign.mutants.get(&report.seed);
             let path = mutant.map(|_| args.mutant_path(report.seed));
@@ -122,6 +122,7 @@ impl<'a> Findings<'a> {
             Some(StopReason::Failure)
         };
         let failures = failures.collect();
+        let seeds_planned = if args.is_endless() { campaign.seeds } else { seeds_planned };
         Self { campaign, totals, failures, groups: Vec::new(), seeds_planned, stopped_by, unfinished, took }
     }
 

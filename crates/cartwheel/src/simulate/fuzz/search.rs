@@ -35,6 +35,7 @@ pub struct Totals {
     /// The number of writes that those seeds lost.
     pub expected_losses: u64,
     pub lost_writes: u64,
+    pub parts_of_faults: BTreeMap<String, u64>,
     pub requests: u64,
     pub requests_succeeded: u64,
     /// The highest 99th percentile of any seed, or `None` if no request of this kind succeeded.
@@ -49,9 +50,12 @@ pub fn search(
     watch: &Watch,
 ) -> (Campaign, Totals) {
     let shard = args.shard.unwrap_or(Shard::WHOLE);
-    let seeds = shard.seeds(args.seeds.clone());
-    let template = "{bar:30} {pos}/{len} seeds, {per_sec}, {msg}, {eta} left";
-    let bar = progress_bar(Some(shard.count(&args.seeds)), template);
+    let seeds = shard.seeds(args.seeds());
+    let bar = if args.is_endless() {
+        progress_bar(None, "{spinner} {pos} seeds, {msg}, {elapsed}")
+    } else {
+        progress_bar(Some(shard.count(&args.seeds())), "{bar:30} {pos}/{len} seeds, {msg}, {eta} left")
+    };
     let on_failure = if args.keep_going { FailurePolicy::KeepGoing } else { FailurePolicy::Stop };
     let end = args.budget.and_then(|budget| Instant::now().checked_add(budget));
     let totals = Mutex::new(Totals::default());
@@ -108,6 +112,9 @@ impl Totals {
             self.expected_losses += report.lost_writes;
         }
         self.lost_writes += report.lost_writes;
+        for (name, count) in &report.measurements.parts_of_faults {
+            *self.parts_of_faults.entry(name.clone()).or_default() += count;
+        }
         self.pairs.add(&report.measurements.pairs);
         self.states.add(report.measurements.states());
         self.counters.extend(report.counts().into_keys());

@@ -16,8 +16,8 @@ use crate::simulate::watch;
 const MISSED_MAX: usize = 2;
 
 pub fn print_result(args: &Args, findings: &Findings<'_>) {
-    let name = match &args.scenario {
-        Some(path) => path.display().to_string(),
+    let name = match args.scenario.path() {
+        Some(path) => format!("{}{}", path.display(), args.settings.options()),
         None => args.swarm.name_and_command().0.into(),
     };
     let seeds = plural(findings.campaign.seeds, "seed", "seeds");
@@ -33,6 +33,14 @@ pub fn print_result(args: &Args, findings: &Findings<'_>) {
         }
     };
     print_row("result", result);
+    if let Some(first) =
+        findings.failures.first().filter(|first| first.report.measurements.settle_needed_us.is_some())
+    {
+        print_rows(text::verdict(first.report));
+    }
+    if args.budget.is_some() && findings.stopped_by.is_none() && findings.failures.is_empty() {
+        print_row("budget", "the seeds ran out before --budget did; --seeds fresh uses all of it");
+    }
     // The failure itself matters more than the fact that it stopped the campaign, so that note comes later.
     print_rows(stop_row(findings).filter(|_| findings.stopped_by != Some(StopReason::Failure)));
     print_rows(findings.unfinished.iter().map(|run| row("unfinished", run)));
@@ -73,15 +81,17 @@ pub fn print_group(findings: &Findings<'_>, index: usize) {
 pub fn print_totals(args: &Args, findings: &Findings<'_>) {
     let campaign = findings.campaign;
     print_rows(stop_row(findings).filter(|_| findings.stopped_by == Some(StopReason::Failure)));
+    let faults = text::whole_faults(campaign.happened.clone(), &findings.totals.parts_of_faults);
     if args.details {
-        print_rows([text::injected(&campaign.happened)]);
+        print_rows([text::injected(&faults)]);
         print_rows(missed_faults(findings, 1));
         print_rows(service(findings));
         print_rows(all_checks(findings));
+        print_rows(expected_red(findings));
         print_rows(coverage(findings));
         print_row("speed", speed(findings));
     } else if campaign.seeds > 0 {
-        print_rows([text::injected_briefly(&campaign.happened)]);
+        print_rows([text::injected_briefly(&faults)]);
         let mut missed = missed_faults(findings, campaign.seeds);
         if missed.len() > MISSED_MAX {
             let more = row("", format!("... and {} more", missed.len() - MISSED_MAX));
@@ -93,7 +103,6 @@ pub fn print_totals(args: &Args, findings: &Findings<'_>) {
             print_rows(checks(findings));
         }
     }
-    print_rows(expected_red(findings));
     print_row("ran", size(findings));
     print_row("build", format!("cartwheel {BUILD}"));
 }
@@ -133,7 +142,7 @@ fn checks(findings: &Findings<'_>) -> Vec<String> {
     let judgement = &findings.campaign.judgement;
     let name = |judge| match judge {
         Judge::Guarantee(Guarantee::Kept) if findings.totals.lost_writes > 0 => {
-            "Kept (apart from the expected losses)".into()
+            "Kept (apart from the allowed cases)".into()
         }
         _ => judge.to_string(),
     };
@@ -148,7 +157,19 @@ fn checks(findings: &Findings<'_>) -> Vec<String> {
         Vec::from_iter(lists.map(|(label, list)| {
             row(label, Vec::from_iter(list.into_iter().map(|entry| entry.0)).join(", "))
         }));
-    rows.extend(text::exemptions(judgement));
+    let cases: u64 = judgement.exemptions.values().sum();
+    let parts = [
+        (cases, "case within documented limits", "cases within documented limits"),
+        (
+            findings.totals.expected_red,
+            "seed whose scenario expects a violation",
+            "seeds whose scenarios expect violations",
+        ),
+    ];
+    let parts = Vec::from_iter(
+        parts.into_iter().filter(|part| part.0 > 0).map(|(count, one, many)| plural(count, one, many)),
+    );
+    rows.extend((!parts.is_empty()).then(|| row("allowed", parts.join(", ") + "; see --details")));
     rows
 }
 
@@ -205,13 +226,9 @@ fn size(findings: &Findings<'_>) -> String {
         hours @ 1.0.. => format!("{hours:.2} simulated hours"),
         hours => format!("{:.1} simulated seconds", hours * 3_600.0),
     };
-    // Updates to data types are not counted, so a zero would be misleading.
-    let writes = match campaign.acked_writes {
-        0 => String::new(),
-        count => format!(", {}", plural(count, "acknowledged write", "acknowledged writes")),
-    };
+    let writes = plural(campaign.acked_writes, "acknowledged write", "acknowledged writes");
     let events = plural(campaign.events, "event", "events");
-    format!("{simulated} in {:.1} s, {events}{writes}", findings.took.as_secs_f64())
+    format!("{simulated} in {:.1} s, {events}, {writes}", findings.took.as_secs_f64())
 }
 
 fn speed(findings: &Findings<'_>) -> String {

@@ -17,7 +17,7 @@ use cartwheel_sim::internal::triage::FailureKind;
 use super::Args;
 use super::findings::{Failure, Group, Recurrence, Retest};
 use crate::common::files;
-use crate::common::output::{progress_bar, shell_path};
+use crate::common::output::progress_bar;
 use crate::simulate::arguments::{flaw_option, threads};
 use crate::simulate::rerun;
 use crate::simulate::shrink::{self, shrink_within};
@@ -141,9 +141,9 @@ impl<'a> Triage<'a> {
         recurrence: Option<Recurrence>,
     ) -> Result<Retest, String> {
         let mut text = None;
-        let path = match &self.args.scenario {
+        let path = match self.args.scenario.path() {
             _ if self.campaign.mutants.contains_key(&report.seed) => self.args.mutant_path(report.seed),
-            Some(path) => path.clone(),
+            Some(path) => path.to_owned(),
             None => {
                 let name = files::name_of_run(&report.scenario, report.seed);
                 let path = self.args.failures.join(format!("original-{name}.toml"));
@@ -155,7 +155,8 @@ impl<'a> Triage<'a> {
         let Range { start, end } =
             seeds_from(report.seed, if is_common { RETEST_SEEDS } else { RETEST_SEEDS_RARE });
         let flaw = flaw_option(self.args.flaw);
-        let command = format!("cartwheel fuzz --scenario {} --seeds {start}..{end}{flaw}", shell_path(&path));
+        let command =
+            format!("cartwheel fuzz --scenario {} --seeds {start}..{end}{flaw}", self.args.select(&path));
         Ok(Retest { command, file: path.display().to_string(), scenario: text })
     }
 

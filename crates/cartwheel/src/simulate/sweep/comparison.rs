@@ -17,6 +17,10 @@ use crate::simulate::data_file::frame::{Cell, Column, Frame, Kind, RUN, text};
 
 const USUAL_COLUMNS: [&str; 4] = ["availability", "stale_reads/gets_succeeded", "get_p99_us", "put_p99_us"];
 
+/// Their headings in the summary, and the factors that convert them to its units.
+const USUAL_UNITS: [(&str, f64); 4] =
+    [("availability %", 100.0), ("stale %", 100.0), ("get p99 ms", 1e-3), ("put p99 ms", 1e-3)];
+
 #[derive(clap::Args)]
 pub struct ComparisonArgs {
     /// Column to compare and plot, such as get_p99_us, or a ratio, such as stale_reads/gets_succeeded (can be
@@ -35,6 +39,7 @@ pub struct Quantity<'a> {
     name: &'a str,
     column: usize,
     divisor: Option<usize>,
+    factor: f64,
 }
 
 /// The runs of each combination of settings, in order.
@@ -53,7 +58,12 @@ impl ComparisonArgs {
 
     pub fn print(&self, frame: &Frame) -> Result<(), String> {
         let Some(combinations) = Combinations::of(frame) else { return Ok(()) };
-        let quantities = self.quantities(frame, &USUAL_COLUMNS)?;
+        let mut quantities = self.quantities(frame, &USUAL_COLUMNS)?;
+        for quantity in quantities.iter_mut().filter(|_| self.column.is_empty()) {
+            if let Some(index) = USUAL_COLUMNS.iter().position(|name| *name == quantity.name) {
+                (quantity.name, quantity.factor) = USUAL_UNITS[index];
+            }
+        }
         if !self.column.is_empty() {
             let means = combinations
                 .table(0, &quantities, |runs, quantity| Some(quantity.estimate(runs)?.to_string()));
@@ -100,7 +110,7 @@ impl<'a> Quantity<'a> {
         };
         let (first, second) =
             name.split_once('/').map_or((name, None), |(first, second)| (first, Some(second)));
-        Ok(Self { name, column: position(first)?, divisor: second.map(position).transpose()? })
+        Ok(Self { name, factor: 1.0, column: position(first)?, divisor: second.map(position).transpose()? })
     }
 
     pub fn label(&self, largest: f64) -> Label {
@@ -110,7 +120,8 @@ impl<'a> Quantity<'a> {
     /// Returns `None` if the run lacks the value or the divisor is 0.
     pub fn value(&self, run: &[Cell]) -> Option<f64> {
         let number = |index: usize| run[index].as_f64().or_else(|| run[index].as_bool().map(f64::from));
-        Some(number(self.column)? / self.divisor.map_or(Some(1.0), number)?).filter(|value| value.is_finite())
+        Some(self.factor * number(self.column)? / self.divisor.map_or(Some(1.0), number)?)
+            .filter(|value| value.is_finite())
     }
 
     pub fn estimate(&self, runs: &[Vec<Cell>]) -> Option<Estimate> {
@@ -146,13 +157,13 @@ impl<'a> Combinations<'a> {
         skipped: usize,
         quantities: &[Quantity<'_>],
         cell: impl Fn(&[Vec<Cell>], &Quantity<'_>) -> Option<String>,
-    ) -> Table {
+    ) -> String {
         let settings = self.frame.columns[self.settings.clone()].iter().map(|column| column.name.as_str());
         let mut table = Table::new(settings.chain(quantities.iter().map(|quantity| quantity.name)));
         for runs in &self.runs[skipped..] {
             let cells = quantities.iter().map(|quantity| cell(runs, quantity).unwrap_or_else(|| "-".into()));
             table.push(runs[0][self.settings.clone()].iter().map(text).chain(cells).collect());
         }
-        table
+        table.fitted(self.settings.len())
     }
 }

@@ -13,6 +13,11 @@ use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
 /// The column with a sentence for each fault that was never injected.
 pub const MISSED_FAULTS: &str = "missed_faults";
 
+/// The column with the command that repeats the run.
+pub const REPLAY: &str = "replay";
+
+pub const SETTLE_NEEDED: &str = "settle_needed_us";
+
 pub struct Measure {
     pub column: Column,
     evaluate: Box<dyn Fn(&Report) -> Cell + Sync>,
@@ -91,6 +96,13 @@ pub fn measures() -> Vec<Measure> {
             all.push(measure);
         }
     }
+    all.extend([
+        Measure::new("throughput_per_s", Kind::Float, |report| report.measurements.throughput_per_s.into()),
+        Measure::new("get_mean_us", Kind::Int, |report| report.measurements.get_mean_us.into()),
+        Measure::new("put_mean_us", Kind::Int, |report| report.measurements.put_mean_us.into()),
+        Measure::new("ring_change_us", Kind::Int, |report| report.measurements.ring_change_us.into()),
+        Measure::new(SETTLE_NEEDED, Kind::Int, |report| report.measurements.settle_needed_us.into()),
+    ]);
     all
 }
 

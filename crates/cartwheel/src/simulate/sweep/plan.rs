@@ -1,13 +1,12 @@
 //! The runs of a sweep and the columns of its table.
 
-use std::collections::BTreeSet;
+use super::SweepArgs;
+use crate::common::output::{print_progress, shell_path};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use cartwheel_sim::internal::Scenario;
-use serde::Deserialize;
-use toml::de::DeTable;
-use toml::{Table, Value};
 
 use super::measure::{Measure, measures};
 use super::samples::Samples;
@@ -20,6 +19,8 @@ use crate::simulate::scenario::RequestFiles;
 use crate::simulate::watch::Watch;
 
 const COMBINATIONS_MAX: usize = 100_000;
+
+const BUDGET_KEYS: [&str; 4] = ["nemesis.down_max", "nemesis.losses_max", "nemesis.budget", "nemesis"];
 /// The column with the file name, when several files are swept.
 const SCENARIO: &str = "scenario";
 
@@ -27,6 +28,9 @@ const SCENARIO: &str = "scenario";
 /// Multiple files count as the last setting.
 pub struct Plan {
     scenarios: Vec<Scenario>,
+    /// For each scenario, the options of `sim run` that make it from its file.
+    selectors: Vec<String>,
+    paths: Vec<PathBuf>,
     settings: Vec<Vec<Cell>>,
     seeds: Range<u64>,
     measures: Vec<Measure>,
@@ -38,7 +42,17 @@ pub struct Plan {
 impl Plan {
     /// Loads the scenario for every combination up front, so that an invalid setting is not discovered hours
     /// later.
-    pub fn new(paths: &[PathBuf], varied: &[VariedSetting], seeds: Range<u64>) -> Result<Self, String> {
+    pub fn new(paths: &[PathBuf], args: &SweepArgs) -> Result<Self, String> {
+        let seeds = args.seeds.clone();
+        let varied = &[&args.vary[..], &args.with].concat();
+        if let Some(other) = args.with.iter().find(|other| other.values.len() != varied[0].values.len()) {
+            return Err(format!("--with {}: it needs as many values as the first --vary", other.path()));
+        }
+        if let Some(fixed) =
+            args.settings.set.iter().find(|fixed| varied.iter().any(|vary| vary.contains(fixed)))
+        {
+            return Err(format!("--set {}: a varied setting would overwrite it", fixed.path()));
+        }
         let is_repeated =
             |&index: &usize| varied[..index].iter().any(|other| other.path() == varied[index].path());
         if let Some(twice) = (1..varied.len()).find(is_repeated) {
@@ -61,20 +75,36 @@ impl Plan {
         let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
         let mut scenarios = Vec::new();
         let mut settings = Vec::new();
-        for combination in combinations(varied)? {
+        let mut selectors = Vec::new();
+        for mut combination in combinations(&args.vary)? {
+            combination.resize(varied.len(), combination.first().copied().unwrap_or(0));
+            let mut chosen = args.settings.clone();
+            chosen.set.extend(varied.iter().zip(&combination).map(|(vary, index)| vary.single(*index)));
             for (index, file) in files.iter_mut().enumerate() {
-                let scenario =
-                    varied_scenario(&file.path.display().to_string(), &file.table, varied, &combination)?;
-                scenarios.push(file.requests.attach(scenario)?);
+                scenarios.push(file.requests.attach(chosen.parse(file.path, &file.text)?)?);
+                selectors.push(chosen.options());
                 let values = cells.iter().zip(&combination).map(|(cells, index)| cells[*index].clone());
                 settings.push(values.chain(names.get(index).map(|name| name.as_str().into())).collect());
             }
         }
+        if !varied.iter().any(|vary| BUDGET_KEYS.contains(&&*vary.path())) {
+            share_budget(&mut scenarios, &mut selectors);
+        }
         let runs = (scenarios.len() as u64).saturating_mul(seeds.end - seeds.start);
-        let metadata = metadata(&files, varied, &seeds, runs);
+        let metadata = metadata(&files, args, runs);
         let measures = measures();
         let columns = columns(varied, !names.is_empty(), &measures);
-        Ok(Self { scenarios, settings, seeds, measures, runs, columns, metadata })
+        Ok(Self {
+            scenarios,
+            paths: paths.to_vec(),
+            selectors,
+            settings,
+            seeds,
+            measures,
+            runs,
+            columns,
+            metadata,
+        })
     }
 
     /// Returns the number of values of each setting.
@@ -96,32 +126,67 @@ impl Plan {
         let seed = self.seeds.start + run % seeds;
         let scenario = &self.scenarios[combination];
         let name = format!("run {run} (seed {seed})");
-        let report = samples
+        let mut report = samples
             .collect(run, scenario, |on_operation| watch.run_observed(&name, scenario, seed, on_operation))?;
+        scenario.diagnose_settle(&mut report);
         let mut row = Vec::with_capacity(self.columns.len());
         row.push(count(run));
         row.extend(self.settings[combination].iter().cloned());
         row.push(count(seed));
         row.extend(self.measures.iter().map(|measure| measure.cell(&report)));
+        // The table must not depend on the folders of one machine.
+        row.push(self.replay_command(run, |path| path.file_name().map_or(path, Path::new)).into());
         Some(row)
+    }
+
+    /// Returns the command that repeats `run`, with the path of its file as `shown`.
+    pub fn replay_command(&self, run: u64, shown: fn(&Path) -> &Path) -> String {
+        let combination = (run / self.runs_per_combination()) as usize;
+        let seed = self.seeds.start + run % self.runs_per_combination();
+        let path = shell_path(shown(&self.paths[combination % self.paths.len()]));
+        format!("cartwheel sim run {path}{} --seed {seed}", self.selectors[combination])
+    }
+}
+
+/// Gives clusters of one size the largest of their fault budgets, which depend on W. Otherwise a setting would
+/// look better for getting fewer faults.
+fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
+    let mut largest: BTreeMap<u32, [u32; 2]> = BTreeMap::new();
+    for scenario in scenarios.iter().filter(|scenario| scenario.nemesis.is_some()) {
+        let [down, losses] = scenario.nemesis_limits();
+        let limits = largest.entry(scenario.cluster.nodes).or_default();
+        *limits = [limits[0].max(down), limits[1].max(losses)];
+    }
+    let mut is_raised = false;
+    for (scenario, selector) in scenarios.iter_mut().zip(selectors) {
+        let own = scenario.nemesis_limits();
+        let Some(nemesis) = &mut scenario.nemesis else { continue };
+        let limits = largest[&scenario.cluster.nodes];
+        for (index, key) in [&mut nemesis.down_max, &mut nemesis.losses_max].into_iter().enumerate() {
+            if key.is_none() && own[index] < limits[index] {
+                *key = Some(limits[index]);
+                *selector += &format!(" --set {}={}", BUDGET_KEYS[index], limits[index]);
+                is_raised = true;
+            }
+        }
+    }
+    if is_raised {
+        print_progress(&"faults        all settings get the same ones, even beyond their own fault budget");
     }
 }
 
 struct File<'a> {
     path: &'a Path,
     text: String,
-    table: Table,
     requests: RequestFiles<'a>,
 }
 
 impl<'a> File<'a> {
     fn read(path: &'a Path) -> Result<Self, String> {
         let text = scenario::read(path)?.into_owned();
-        // Check the unmodified file first, because its error messages have line numbers.
-        scenario::warn_of_other_build(&scenario::parse(path, &text)?);
-        let table =
-            parse_without_seed(&text).map_err(|error| format!("{}: {}", path.display(), error.message()))?;
-        Ok(Self { path, text, table, requests: RequestFiles::in_folder(directory(path)) })
+        crate::common::files::protect_requests(path);
+        scenario::parse(path, &text).iter().for_each(scenario::warn_of_other_build);
+        Ok(Self { path, text, requests: RequestFiles::in_folder(directory(path)) })
     }
 }
 
@@ -139,14 +204,6 @@ fn names(paths: &[PathBuf]) -> Result<Vec<String>, String> {
         .ok_or_else(|| "a scenario occurs twice".into())
 }
 
-/// Drops the file's seed, which a sweep does not use. A seed can be 2^63 or more, which a `Table` cannot
-/// represent.
-fn parse_without_seed(text: &str) -> Result<Table, toml::de::Error> {
-    let mut document = DeTable::parse(text)?;
-    document.get_mut().remove("seed");
-    Table::deserialize(toml::Deserializer::from(document))
-}
-
 fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measure]) -> Vec<Column> {
     let is_taken = |name: &str| {
         [RUN, "seed"].contains(&name) || measures.iter().any(|measure| measure.column.name == name)
@@ -156,15 +213,19 @@ fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measur
     columns.extend(has_several_files.then(|| Column::new(SCENARIO, Kind::Text)));
     columns.push(Column::new("seed", Kind::Int));
     columns.extend(measures.iter().map(|measure| measure.column.clone()));
+    columns.push(Column::new(super::measure::REPLAY, Kind::Text));
     columns
 }
 
 /// Builds the metadata. It is independent of shard and machine, so that a merged table equals one from a
 /// single machine.
-fn metadata(files: &[File<'_>], varied: &[VariedSetting], seeds: &Range<u64>, rows: u64) -> Metadata {
+fn metadata(files: &[File<'_>], args: &SweepArgs, rows: u64) -> Metadata {
+    let seeds = &args.seeds;
     let names: String =
         files.iter().map(|file| format!(" {}", quoted(file.path.file_name().unwrap_or_default()))).collect();
-    let varied: String = varied.iter().map(|vary| format!(" --vary {vary}")).collect();
+    let mut varied = args.settings.options();
+    varied.extend(args.vary.iter().map(|vary| format!(" --vary {vary}")));
+    varied.extend(args.with.iter().map(|vary| format!(" --with {vary}")));
     let entry = |name: &str, value: String| (format!("cartwheel.{name}"), value);
     let mut metadata = vec![
         entry("version", env!("CARGO_PKG_VERSION").to_owned()),
@@ -177,23 +238,6 @@ fn metadata(files: &[File<'_>], varied: &[VariedSetting], seeds: &Range<u64>, ro
         metadata.extend(file.requests.digests().map(|digests| entry(&format!("requests{suffix}"), digests)));
     }
     metadata
-}
-
-fn varied_scenario(
-    file: &str,
-    base: &Table,
-    varied: &[VariedSetting],
-    combination: &[usize],
-) -> Result<Scenario, String> {
-    let mut scenario = Value::Table(base.clone());
-    let mut settings = Vec::new();
-    for (vary, &index) in varied.iter().zip(combination) {
-        vary.apply(index, &mut scenario).map_err(|error| format!("--vary {error}"))?;
-        settings.push(format!("{} = {}", vary.path(), vary.values[index]));
-    }
-    let with = if settings.is_empty() { String::new() } else { format!(" with {}", settings.join(", ")) };
-    let Value::Table(table) = scenario else { unreachable!("a setting cannot replace the whole file") };
-    Scenario::of_table(&format!("{file}{with}"), &table).map_err(|error| error.to_string())
 }
 
 /// Each combination contains the index of a value for each setting.

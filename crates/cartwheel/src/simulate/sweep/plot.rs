@@ -1,6 +1,5 @@
 //! Plots of a sweep: means against a setting, distributions, or runs over time.
 
-use std::ops::Range;
 use std::path::PathBuf;
 
 use cartwheel_plot::{COLOURS, Figure, Panel, Point, Scale, Series, Style};
@@ -145,7 +144,9 @@ impl PlotArgs {
         let style = if has_names { Style::Dots } else { Style::Line };
         let mut names = Vec::new();
         let mut series = Vec::new();
-        let legend = combinations.legend(combinations.settings.start + 1..combinations.settings.end);
+        let legend = combinations.legend(
+            combinations.settings.clone().skip(1).filter(|index| !combinations.follows_first(*index)),
+        );
         for ((name, x), Estimate { mean, margin }) in legend.iter().zip(places).zip(estimates) {
             let line = index_in(&mut names, name);
             if line == series.len() {
@@ -218,7 +219,7 @@ impl Combinations<'_> {
     }
 
     /// Describes the values that each combination has in these columns, such as `hint interval: 200 ms`.
-    fn legend(&self, columns: Range<usize>) -> Vec<String> {
+    fn legend(&self, columns: impl Iterator<Item = usize>) -> Vec<String> {
         let mut parts = vec![Vec::new(); self.runs.len()];
         for index in columns {
             let column = &self.frame.columns[index].name;
@@ -227,6 +228,13 @@ impl Combinations<'_> {
             }
         }
         parts.iter().map(|parts| parts.join(", ")).collect()
+    }
+
+    /// Returns whether a setting varies, but only together with the first one.
+    fn follows_first(&self, column: usize) -> bool {
+        let changes = |pair: &[&[Vec<Cell>]], column: usize| pair[0][0][column] != pair[1][0][column];
+        let mut steps = self.runs.windows(2).filter(|pair| changes(pair, column)).peekable();
+        steps.peek().is_some() && steps.all(|pair| changes(pair, self.settings.start))
     }
 
     /// Returns the horizontal axis and each combination's position on it.

@@ -1,12 +1,14 @@
 use std::collections::BTreeMap;
 
-use super::measure::MISSED_FAULTS;
+use super::measure::{MISSED_FAULTS, SETTLE_NEEDED};
+use crate::common::output::print_line;
 use crate::common::table::Table;
 use crate::simulate::data_file::frame::{Cell, Frame, RUN, text};
+use crate::simulate::rows::{print_command, print_row};
 
 /// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the
 /// run number and the seed. Returns `None` if there are no rows or a column is missing.
-pub fn summary(frame: &Frame) -> Option<Table> {
+pub fn summary(frame: &Frame) -> Option<String> {
     let run = frame.position(RUN)?;
     let seed = frame.position("seed")?;
     let settings = run + 1..seed;
@@ -46,7 +48,7 @@ pub fn summary(frame: &Frame) -> Option<Table> {
         ]);
         table.push(cells);
     }
-    (!table.is_empty()).then_some(table)
+    (!table.is_empty()).then(|| table.fitted(settings.len()))
 }
 
 /// Returns a line for each combination of settings and each fault that was not injected in some of its runs.
@@ -70,6 +72,25 @@ pub fn missed_faults(frame: &Frame) -> Vec<String> {
         lines.extend(runs.into_iter().map(line));
     }
     lines
+}
+
+/// Prints the command that repeats the first red run, and how many are red only for lack of time.
+pub fn print_red_runs(frame: &Frame, plan: &super::plan::Plan) {
+    let [Some(verdict), Some(run), Some(settle)] =
+        ["verdict", RUN, SETTLE_NEEDED].map(|name| frame.position(name))
+    else {
+        return;
+    };
+    let red = Vec::from_iter(frame.rows.iter().filter(|row| row[verdict] == "red"));
+    let Some(first) = red.first().and_then(|row| row[run].as_i64()) else { return };
+    print_line(&"");
+    if let short @ 1.. = red.iter().filter(|row| row[settle].as_f64().is_some()).count() {
+        print_row(
+            "settle",
+            format!("too short: without it, {short} of the {} red runs are green", red.len()),
+        );
+    }
+    print_command("first red run", &plan.replay_command(first.cast_unsigned(), |path| path));
 }
 
 fn percent(part: Option<f64>) -> String {

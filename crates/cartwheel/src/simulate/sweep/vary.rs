@@ -1,5 +1,6 @@
 //! Parsing of `--vary PATH=VALUES`, the settings that differ between the runs of a sweep.
 
+use cartwheel_sim::internal::sections_with;
 use std::fmt;
 use std::str::FromStr;
 
@@ -7,24 +8,6 @@ use toml::{Table, Value};
 
 use crate::common::output::quoted;
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};
-
-/// The top-level keys of a scenario file that can be varied. Every other name without a path belongs to
-/// `[cluster]`.
-const TOP_LEVEL_KEYS: [&str; 13] = [
-    "duration",
-    "settle",
-    "rest",
-    "judge_every",
-    "fault",
-    "nemesis",
-    "zone",
-    "listing",
-    "expiry",
-    "network",
-    "disk",
-    "clock",
-    "expect",
-];
 
 const RANGE_MAX: i64 = 100_000;
 
@@ -48,6 +31,17 @@ impl FromStr for VariedSetting {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        Self::parse(text, false)
+    }
+}
+
+impl VariedSetting {
+    /// Parses a setting that varies together with another, so that its values need not differ.
+    pub fn parse_follower(text: &str) -> Result<Self, String> {
+        Self::parse(text, true)
+    }
+
+    fn parse(text: &str, may_repeat: bool) -> Result<Self, String> {
         let (path, values) = text
             .split_once('=')
             .ok_or("expected PATH=VALUE,VALUE,... such as r=1,2,3 or network.loss=0,0.01")?;
@@ -56,13 +50,10 @@ impl FromStr for VariedSetting {
         let text = values.to_owned();
         let (names, values) = match range(values)? {
             Some(range) => (vec![None; range.len()], range),
-            None => list(values)?,
+            None => list(values, may_repeat)?,
         };
         Ok(Self { path, values, names, text })
     }
-}
-
-impl VariedSetting {
     /// Returns the path in the format used by scenario error messages.
     pub fn path(&self) -> String {
         self.path.iter().fold(String::new(), |path, step| match step {
@@ -102,6 +93,12 @@ impl VariedSetting {
 
     /// Applies value `index` to a scenario. Validating the result is left to the loader.
     pub fn apply(&self, index: usize, scenario: &mut Value) -> Result<(), String> {
+        if let [Step::Key(section), .., Step::Key(key)] = &self.path[..]
+            && section == "workload"
+            && self.path.len() <= 3
+        {
+            remove_from_workload(scenario, key);
+        }
         let mut place = scenario;
         for (depth, step) in (1..).zip(&self.path) {
             let is_last = depth == self.path.len();
@@ -111,6 +108,15 @@ impl VariedSetting {
         }
         *place = self.values[index].clone();
         Ok(())
+    }
+
+    /// Returns the setting with only its value `index`.
+    pub fn single(&self, index: usize) -> Self {
+        let chosen = &self.values[index];
+        let word =
+            chosen.as_str().filter(|word| !word.contains([',', '=']) && value(word).as_ref() == Ok(chosen));
+        let text = word.map_or_else(|| chosen.to_string(), str::to_owned);
+        Self { path: self.path.clone(), values: vec![chosen.clone()], names: vec![None], text }
     }
 
     fn not_found(&self, step: &Step) -> String {
@@ -171,6 +177,18 @@ impl fmt::Display for VariedSetting {
     }
 }
 
+/// Removes `key` and its alternatives, which a file can have in `[workload]` or in the section of its kind.
+fn remove_from_workload(scenario: &mut Value, key: &str) {
+    let Some(Value::Table(workload)) = scenario.get_mut("workload") else { return };
+    let alternatives = [["think", "rate"], ["keys", "carts"]].into_iter().find(|pair| pair.contains(&key));
+    for key in alternatives.unwrap_or([key; 2]) {
+        workload.remove(key);
+        for (_, value) in workload.iter_mut() {
+            value.as_table_mut().map(|kind| kind.remove(key));
+        }
+    }
+}
+
 /// Returns the element at `step`, creating a missing table but not a missing array element.
 fn child<'a>(value: &'a mut Value, step: &Step) -> Option<&'a mut Value> {
     match (value, step) {
@@ -198,10 +216,17 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
         }
     }
     match &steps[..] {
-        [Step::Key(key)] if key == "seed" => Err("seed cannot be varied; use --seeds".into()),
-        [Step::Key(key)] if !TOP_LEVEL_KEYS.contains(&key.as_str()) => {
-            Ok(vec![Step::Key("cluster".into()), Step::Key(key.clone())])
-        }
+        [Step::Key(key)] if key == "seed" => Err("seed cannot be varied; use --seeds, or --seed".into()),
+        [Step::Key(key)] => match sections_with(key)[..] {
+            ["", ..] => Ok(steps),
+            [section] | [section @ "cluster", ..] => {
+                Ok(vec![Step::Key(section.into()), Step::Key(key.clone())])
+            }
+            [] => Ok(vec![Step::Key("cluster".into()), Step::Key(key.clone())]),
+            ref sections => {
+                Err(format!("several sections have it; use {}.{key}", sections.join(&format!(".{key} or "))))
+            }
+        },
         _ => Ok(steps),
     }
 }
@@ -222,7 +247,7 @@ fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
 }
 
 /// Parses comma-separated values. Each is a TOML value or a bare word, optionally prefixed with `NAME=`.
-fn list(text: &str) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
+fn list(text: &str, may_repeat: bool) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
     let mut names = Vec::new();
     let mut values = Vec::new();
     for item in split(text) {
@@ -233,7 +258,7 @@ fn list(text: &str) -> Result<(Vec<Option<String>>, Vec<Value>), String> {
         let named = item.split_once('=').filter(|(name, _)| is_name(name));
         let name = named.map(|(name, _)| name.trim().to_owned());
         let value = value(named.map_or(item, |(_, value)| value).trim())?;
-        if values.contains(&value) {
+        if !may_repeat && values.contains(&value) {
             return Err("a value occurs twice".into());
         }
         names.push(name);

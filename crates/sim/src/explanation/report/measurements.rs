@@ -14,6 +14,20 @@ pub struct Measurements {
     /// The number of visits that ended or were missed, excluding YCSB's load phase. A visit is one action of
     /// a simulated client, and may make several requests.
     pub visits: u64,
+    /// The acknowledged changes of data types, which are part of the report's `acked_writes`.
+    pub acked_changes: u64,
+    /// The successful requests per second, from the end of any load phase or warm-up.
+    pub throughput_per_s: Option<f64>,
+    /// The mean latency of successful gets.
+    pub get_mean_us: Option<u64>,
+    /// The mean latency of successful puts.
+    pub put_mean_us: Option<u64>,
+    /// The mean time from the first node starting a ring change to the first node ending it.
+    pub ring_change_us: Option<u64>,
+    /// How long the run takes to end after `duration`, if it is red only because `settle` is shorter.
+    pub settle_needed_us: Option<u64>,
+    /// What the named counters include beyond one for each fault, such as the crash that a disk wipe begins with.
+    pub parts_of_faults: BTreeMap<String, u64>,
     /// The number of visits in which every request succeeded.
     pub visits_succeeded: u64,
     /// The number of gets that succeeded without a retry.

@@ -22,6 +22,9 @@ pub fn fault_name(fault: &Fault) -> String {
         Fault::WipeDisk { .. } => format!("{node} loses its disk"),
         Fault::WipeKey { carts, .. } => format!("{node} loses {}", counted(carts.len(), "record")),
         Fault::CorruptRecord { .. } => format!("records on {node} are corrupted"),
+        Fault::Partition { side, .. } if side.len() > 2 => {
+            format!("the network splits {} from the rest", names(side))
+        }
         Fault::Partition { side, .. } => format!("{} cut off", are(side)),
         Fault::Flapping { side, .. } => format!("{} cut off repeatedly", are(side)),
         Fault::OneWay { from, to, .. } => format!("{} cannot reach {}", names(from), names(to)),

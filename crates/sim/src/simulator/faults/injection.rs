@@ -54,7 +54,14 @@ impl Simulator<'_> {
             self.oracle.facts.on_fault(self.agenda.now(), fault, self.scenario.duration.ns());
             self.faults.healing.note_possible_loss(self.agenda.now(), fault, 0);
         }
+        let counters = [(Counter::Crashes, matches!(fault, Fault::Crash { .. })), (Counter::KeyWipes, true)];
+        let before = counters.map(|(counter, _)| self.meter.count_of(counter));
         self.strike(origin, fault);
+        for ((counter, is_own), before) in counters.into_iter().zip(before) {
+            if let parts @ 1.. = self.meter.count_of(counter).saturating_sub(before + u64::from(is_own)) {
+                *self.meter.parts_of_faults.entry(counter.name()).or_default() += parts;
+            }
+        }
         self.record(|recorder, snapshot| recorder.record_effects(snapshot));
     }
 

@@ -98,7 +98,7 @@ impl Run<'_> {
             return self.respond(call, Response::Broken);
         }
         self.calls.entry(call).and_modify(|call| call.has_reached_node = true);
-        self.node(node).client_requests += 1;
+        self.node(node).client_requests += u64::from(self.clients.is_measuring(self.now_ns));
         self.handle(node, NodeInput::Client { call, request, timeout_ns });
     }
 

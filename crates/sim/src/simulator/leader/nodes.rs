@@ -262,7 +262,9 @@ impl Run<'_> {
             DiskWork::Write => &disk.write,
             _ => &disk.sync,
         };
-        self.node(node).disk_requests += u64::from(work != DiskWork::Sync && self.is_fault_phase());
+        self.node(node).disk_requests += u64::from(
+            work != DiskWork::Sync && self.is_fault_phase() && self.clients.is_measuring(self.now_ns),
+        );
         let seed = self.seeds.seed(self.now_ns, EventPlace::Disk { node, work }, Subject::NONE);
         self.disk_speeds.took_ns(node.number(), self.now_ns, latency.sample(&mut seed.draws()))
     }

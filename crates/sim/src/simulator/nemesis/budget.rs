@@ -65,7 +65,8 @@ impl Budget {
 
     /// Returns the budget that remains after the listed faults of `scenario`.
     pub(super) fn left_by(scenario: &Scenario) -> Self {
-        let mut budget = Self::of(scenario);
+        let [down_max, lossy_nodes_max] = scenario.nemesis_limits().map(|limit| limit as usize);
+        let mut budget = Self { down_max, lossy_nodes_max, lossy_nodes: BTreeSet::new() };
         budget.lossy_nodes.extend(scenario.all_faults().flat_map(lossy_nodes));
         budget
     }
@@ -126,6 +127,16 @@ impl Budget {
 }
 
 impl Scenario {
+    /// Returns how many nodes the nemesis may take down at once, and how many it may make lose data.
+    pub fn nemesis_limits(&self) -> [u32; 2] {
+        let budget = Budget::of(self);
+        let spec = self.nemesis.unwrap_or_default();
+        let usual = |limit: usize| if spec.budget == Some(false) { u32::MAX } else { limit as u32 };
+        [
+            spec.down_max.unwrap_or(usual(budget.down_max)),
+            spec.losses_max.unwrap_or(usual(budget.lossy_nodes_max)),
+        ]
+    }
     /// Returns whether the cluster must survive the listed faults.
     pub fn is_within_budget(&self) -> bool {
         Budget::of(self).covers(self)

@@ -111,7 +111,12 @@ impl Simulator<'_> {
         self.report_attached_load(from, to, &message);
         let bytes_before = self.meter.bytes_received();
         self.handle(to, Input::Peer { from: from.id(), message });
-        self.meter.on_delivery(self.agenda.now(), traffic, bytes_before, delta_bytes);
+        self.meter.on_delivery(
+            self.clients.is_measuring(self.agenda.now()),
+            traffic,
+            bytes_before,
+            delta_bytes,
+        );
         self.ask_for_missing_time(to, from);
         if traffic == Traffic::Gossip {
             self.meter.measure_spread(self.agenda.now(), &self.nodes);

@@ -27,7 +27,8 @@ impl Simulator<'_> {
     #[inline(always)]
     pub fn submit(&mut self, node: NodeIndex, request: StorageRequest) {
         let is_counted = matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. })
-            && self.agenda.is_fault_phase();
+            && self.agenda.is_fault_phase()
+            && self.clients.is_measuring(self.agenda.now());
         self.nodes[node].disk_requests += u64::from(is_counted);
         if let StorageOp::Apply { .. } = request.op {
             self.nodes[node].queued_updates.push_back(request.ticket);

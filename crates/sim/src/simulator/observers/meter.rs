@@ -30,8 +30,10 @@ pub(crate) struct Meter {
     counters: BTreeMap<Counter, u64>,
     siblings_max: u32,
     pub timeline: Timeline,
-    /// Bytes that arrive earlier are not counted.
-    warmup_ns: u64,
+    pub parts_of_faults: BTreeMap<String, u64>,
+    /// The latest ring of any node, and when its change began if that is in progress.
+    ring: (cartwheel_core::ring::RingVersion, Option<u64>),
+    ring_change_ns: Mean,
     bytes_received: u64,
     bytes: [u64; Traffic::ALL.len()],
     /// The replica requests that no client caused.
@@ -68,8 +70,23 @@ impl Mean {
 }
 
 impl Meter {
-    pub fn new(scenario: &Scenario) -> Self {
-        Self { warmup_ns: scenario.further.workload.warmup.unwrap_or_default().ns(), ..Self::default() }
+    pub fn count_of(&self, counter: Counter) -> u64 {
+        self.counters.get(&counter).copied().unwrap_or(0)
+    }
+
+    /// Returns the total of the events that bring a cluster closer to convergence.
+    pub fn repairs(&self) -> u64 {
+        let counters = [
+            Counter::HintsDelivered,
+            Counter::AntiEntropyRepairs,
+            Counter::ReadRepairs,
+            Counter::TombstonesReaped,
+            Counter::RecordsHandedOver,
+            Counter::PartitionsReceived,
+            Counter::PartitionsRecovered,
+            Counter::RingChanges,
+        ];
+        counters.into_iter().map(|counter| self.count_of(counter)).sum()
     }
     fn on_get(&mut self, answer: &Answer) {
         let entries = answer.context().0.entries().len() as u64;
@@ -124,13 +141,13 @@ impl Meter {
     /// A message that has arrived as a delta counts with `delta_bytes` instead.
     pub fn on_delivery(
         &mut self,
-        now_ns: u64,
+        is_measured: bool,
         traffic: Traffic,
         bytes_before: u64,
         delta_bytes: Option<std::num::NonZeroU32>,
     ) {
         let bytes = match delta_bytes {
-            _ if now_ns < self.warmup_ns => 0,
+            _ if !is_measured => 0,
             Some(bytes) => bytes.get().into(),
             None => self.bytes_received - bytes_before,
         };
@@ -160,6 +177,15 @@ impl Meter {
     pub fn count_event(&mut self, now_ns: u64, event: &CoreEvent) {
         if let CoreEvent::HintDelivered { .. } | CoreEvent::AntiEntropyRepair { .. } = event {
             self.timeline.record_background(now_ns);
+        }
+        if let CoreEvent::RingChanged { version, phase } = *event
+            && version > self.ring.0
+        {
+            let began_ns = self.ring.1;
+            self.ring = (version, phase.map(|_| began_ns.unwrap_or(now_ns)));
+            if let (Some(began_ns), None) = (began_ns, phase) {
+                self.ring_change_ns.add(now_ns - began_ns);
+            }
         }
         let counter = match event {
             CoreEvent::HintStored { .. } => Counter::HintsStored,
@@ -267,6 +293,8 @@ impl Meter {
             detect_first_us: self.detect_first_ns.us(),
             detect_all_us: self.detect_all_ns.us(),
             spread_us: self.spread_ns.us(),
+            ring_change_us: self.ring_change_ns.us(),
+            parts_of_faults: self.parts_of_faults.clone(),
             false_suspicions: Some(self.false_suspicions),
             clock_entries_mean: (entries.count > 0).then(|| entries.sum as f64 / entries.count as f64),
             clock_entries_max: self.clock_entries_max,

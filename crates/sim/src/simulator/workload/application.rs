@@ -349,6 +349,9 @@ impl Clients {
         };
         let latency_us = now_ns / 1_000 - start_ns / 1_000;
         let outcome = tally.record(result.map(drop), latency_us, 1);
+        if result.is_ok() {
+            self.count_success(now_ns, kind);
+        }
         let node = request.node;
         let answer = result.ok().cloned();
         self.finished = Some(FinishedRequest {

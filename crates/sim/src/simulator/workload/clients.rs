@@ -81,6 +81,13 @@ pub struct Clients {
     /// The ID under which the latest write was sent.
     last_write_id: Option<RequestId>,
     pub(super) gets: Tally,
+    /// The number of puts of the load phase that have not ended.
+    loads_left: u32,
+    /// When the load phase or the warm-up ended.
+    measured_from_ns: u64,
+    /// The requests that succeeded from then until the end of `duration`.
+    pub(super) completed: u64,
+    pub(super) acked_changes: u64,
     pub(super) puts: Tally,
     pub(super) app: AppWrites,
     counters: BTreeMap<Counter, u64>,
@@ -186,6 +193,10 @@ impl Clients {
             last_write_id: None,
             app: AppWrites::default(),
             gets: Tally::default(),
+            loads_left: if script.is_empty() { loaded } else { 0 },
+            measured_from_ns: keys.warmup.unwrap_or_default().ns(),
+            completed: 0,
+            acked_changes: 0,
             puts: Tally::default(),
             counters: BTreeMap::new(),
             released_counters: OnceLock::new(),
@@ -263,11 +274,28 @@ impl Clients {
         (self.gets.requests(), self.puts.requests())
     }
 
+    /// Returns whether the load phase and the warm-up are over.
+    pub(crate) fn is_measuring(&self, now_ns: u64) -> bool {
+        self.loads_left == 0 && now_ns >= self.measured_from_ns
+    }
+
+    /// Counts a request of this `kind` that has succeeded.
+    pub(super) fn count_success(&mut self, now_ns: u64, kind: &str) {
+        self.completed += u64::from(self.is_measuring(now_ns) && now_ns <= self.end_ns);
+        self.acked_changes += u64::from(kind == "update");
+    }
+
     /// Returns the measurements that the clients contribute.
     pub fn measurements(&self) -> Measurements {
         let Sessions { gets, read_your_writes, monotonic_reads } = self.sessions;
         let playback = self.playback.as_ref().filter(|_| !self.scripted);
+        let measured_s = self.end_ns.saturating_sub(self.measured_from_ns) as f64 / 1e9;
         Measurements {
+            throughput_per_s: (self.loads_left == 0 && measured_s > 0.0)
+                .then(|| self.completed as f64 / measured_s),
+            get_mean_us: self.gets.mean_us(),
+            put_mean_us: self.puts.mean_us(),
+            acked_changes: self.acked_changes,
             read_your_writes_violations: (gets > 0).then_some(read_your_writes),
             monotonic_reads_violations: (gets > 0).then_some(monotonic_reads),
             requests_after_duration: playback
@@ -538,6 +566,10 @@ impl Clients {
             self.log.end_attempt(client, now_ns, Outcome::Acked);
             self.log.add_read(&self.truth, key, pending.node, now_ns, &answer.siblings);
         }
+        if self.clients[client].is_loading {
+            self.loads_left = self.loads_left.saturating_sub(1);
+            self.measured_from_ns = self.measured_from_ns.max(now_ns);
+        }
         self.log.end_write(client);
         match (action, result) {
             (Action::Reading { more }, Ok(read)) => {
@@ -586,6 +618,9 @@ impl Clients {
         let tally =
             if start_ns < self.keys.warmup.unwrap_or_default().ns() { &mut Tally::default() } else { tally };
         let outcome = tally.record(result.map(drop), latency_us, attempts);
+        if result.is_ok() {
+            self.count_success(now_ns, kind);
+        }
         let answer = result.ok().cloned();
         FinishedRequest {
             client,

@@ -82,6 +82,11 @@ impl Tally {
         name
     }
 
+    pub fn mean_us(&self) -> Option<u64> {
+        let total: u64 = self.latencies_us.iter().map(|(us, count)| us * count).sum();
+        total.checked_div(self.latencies_us.values().sum())
+    }
+
     pub fn requests(&self) -> Requests {
         let succeeded: u64 = self.latencies_us.values().sum();
         let quantile = |per_mille: u64| {

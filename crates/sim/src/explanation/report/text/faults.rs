@@ -14,21 +14,30 @@ const KINDS_MAX: usize = 12;
 const MISSED_MAX: usize = 2;
 
 pub(super) fn brief(report: &Report) -> Vec<String> {
-    let mut rows = vec![injected_briefly(&report.counts())];
-    let (drawn, listed): (Vec<&String>, Vec<&String>) =
-        report.missed_faults.iter().partition(|sentence| unused_kind(sentence).is_some());
+    let mut rows =
+        vec![injected_briefly(&whole_faults(report.counts(), &report.measurements.parts_of_faults))];
+    let is_notable = |sentence: &&String| unused_kind(sentence).is_none();
+    let listed: Vec<&String> = report.missed_faults.iter().filter(is_notable).collect();
     rows.extend(listed.iter().take(MISSED_MAX).map(|sentence| row("missed", sentence)));
     if let more @ 1.. = listed.len().saturating_sub(MISSED_MAX) {
         rows.push(row("", format!("... and {more} more of the listed faults")));
     }
-    if !drawn.is_empty() {
-        rows.push(row("nemesis", format!("left {} of its fault kinds unused", drawn.len())));
-    }
     rows
 }
 
+/// Returns `counts` without the [parts of faults](crate::report::Measurements::parts_of_faults).
+pub fn whole_faults(
+    mut counts: BTreeMap<Counter, u64>,
+    parts: &BTreeMap<String, u64>,
+) -> BTreeMap<Counter, u64> {
+    for (counter, count) in &mut counts {
+        *count = count.saturating_sub(parts.get(&counter.name()).copied().unwrap_or(0));
+    }
+    counts
+}
+
 pub(super) fn details(report: &Report) -> Vec<String> {
-    let mut rows = vec![injected(&report.counts())];
+    let mut rows = vec![injected(&whole_faults(report.counts(), &report.measurements.parts_of_faults))];
     let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for sentence in &report.missed_faults {
         match unused_kind(sentence) {
@@ -42,8 +51,12 @@ pub(super) fn details(report: &Report) -> Vec<String> {
 
 /// Returns a row with the count of each kind of fault.
 pub fn injected(counts: &BTreeMap<Counter, u64>) -> String {
-    let kinds = kinds(counts);
-    row("faults", if kinds.is_empty() { "none".into() } else { kinds.join(", ") })
+    let is_effect =
+        |counter: &Counter| *counter == Counter::UnsyncedUpdatesLost || counter.name().contains("messages");
+    let (effects, faults) = counts.clone().into_iter().partition(|(counter, _)| is_effect(counter));
+    let lists = [faults, effects].map(|counts| kinds(&counts).join(", "));
+    let text = join(lists.iter().filter(|list| !list.is_empty()), "; ");
+    row("faults", if text.is_empty() { "none" } else { &text })
 }
 
 /// Like [`injected`], but truncates a long list.

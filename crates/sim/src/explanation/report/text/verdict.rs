@@ -43,6 +43,12 @@ pub(super) fn leading_check(report: &Report) -> Option<String> {
 
 /// Returns the most serious finding, or else the summary.
 pub fn headline(report: &Report) -> String {
+    if let Some(needed_us) = report.measurements.settle_needed_us {
+        let seconds = needed_us.div_ceil(1_000_000);
+        return format!(
+            "only because `settle` is too short; the run is green after {seconds} s, so raise or remove it"
+        );
+    }
     let symptom = cause::symptom(report).filter(|_| Failure::of(report) != Some(Failure::NotLinearizable));
     let Some(symptom) = symptom else { return report.summary() };
     if symptom == Symptom::LostWrite {
@@ -92,15 +98,20 @@ impl Report {
         if rulings().any(|ruling| ruling.violations() > 0) {
             return None;
         }
-        let (writes, is_checked) = match (self.acked_writes, self.puts.succeeded) {
+        let changes = self.measurements.acked_changes;
+        let (writes, is_checked) = match (self.acked_writes.saturating_sub(changes), changes) {
+            (0, 0) if self.operations() > 0 && self.gets.succeeded + self.puts.succeeded == 0 => {
+                return Some("no write was acknowledged, and EVERY request failed".into());
+            }
             (0, 0) => return Some("no write was acknowledged".into()),
             (0, changes) => (
                 plural(changes, "acknowledged change", "acknowledged changes") + " to data types",
                 rulings().any(|ruling| ruling.cases() > 0),
             ),
-            (acked, _) => {
-                (plural(acked, "acknowledged write", "acknowledged writes"), self.has_checked(NO_LOST_ACK))
-            }
+            _ => (
+                plural(self.acked_writes, "acknowledged write", "acknowledged writes"),
+                self.has_checked(NO_LOST_ACK),
+            ),
         };
         let has_exemption =
             EXEMPT_LOSSES.iter().any(|exemption| self.judgement.exemptions.contains_key(exemption));

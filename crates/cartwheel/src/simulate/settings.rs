@@ -1,0 +1,115 @@
+//! The arguments that select a scenario, and `--set`, which changes it without editing its file.
+
+use std::path::{Path, PathBuf};
+
+use cartwheel_sim::internal::Scenario;
+use serde::Deserialize;
+use toml::de::DeTable;
+use toml::{Table, Value};
+
+use super::scenario::{self, RequestFiles};
+use super::sweep::VariedSetting;
+use crate::common::files;
+use crate::common::output::shell_path;
+
+#[derive(clap::Args)]
+#[group(id = "any_scenario", multiple = false)]
+pub struct ScenarioPath {
+    /// Scenario file (TOML), or the name of a built-in scenario (see `cartwheel sim list`).
+    scenario: Option<PathBuf>,
+    /// The same as the argument SCENARIO.
+    #[arg(long = "scenario", value_name = "SCENARIO")]
+    option: Option<PathBuf>,
+}
+
+impl ScenarioPath {
+    pub fn path(&self) -> Option<&Path> {
+        self.scenario.as_deref().or(self.option.as_deref())
+    }
+
+    pub fn required(&self) -> Result<&Path, String> {
+        self.path()
+            .ok_or_else(|| "a scenario is required: a file, or a name from `cartwheel sim list`".into())
+    }
+}
+
+#[derive(clap::Args, Clone, Default)]
+pub struct Settings {
+    /// Change a setting of the scenario, such as w=1 or network.loss=0.01 (can be repeated).
+    #[arg(long, value_name = "KEY=VALUE", value_parser = single)]
+    pub set: Vec<VariedSetting>,
+}
+
+fn single(text: &str) -> Result<VariedSetting, String> {
+    if !text.contains('=') {
+        return Err("expected KEY=VALUE, such as w=1 or network.loss=0.01".into());
+    }
+    let setting: VariedSetting = text.parse()?;
+    match setting.values.len() {
+        1 => Ok(setting),
+        _ => {
+            Err("expected one value; a list needs [brackets], and `cartwheel sweep --vary` tries several"
+                .into())
+        }
+    }
+}
+
+impl Settings {
+    /// Returns the options for a printed command, each with a leading space.
+    pub fn options(&self) -> String {
+        self.set.iter().map(|setting| format!(" --set {setting}")).collect()
+    }
+
+    /// Returns the arguments that select the changed scenario in a printed command.
+    pub fn with_path(&self, path: &Path) -> String {
+        shell_path(path) + &self.options()
+    }
+
+    pub fn load_any(&self, path: Option<&Path>) -> Result<Option<Scenario>, String> {
+        match path {
+            None if !self.set.is_empty() => {
+                Err("--set needs a scenario; `cartwheel sim swarm --show` prints one".into())
+            }
+            _ => path.map(|path| self.load(path)).transpose(),
+        }
+    }
+
+    pub fn load(&self, path: &Path) -> Result<Scenario, String> {
+        if self.set.is_empty() {
+            return scenario::load(path);
+        }
+        files::protect_requests(path);
+        RequestFiles::in_folder(files::directory(path)).attach(self.parse(path, &scenario::read(path)?)?)
+    }
+
+    /// Parses the `text` of a file with these settings.
+    pub fn parse(&self, path: &Path, text: &str) -> Result<Scenario, String> {
+        #[derive(Deserialize)]
+        struct Seed {
+            seed: Option<u64>,
+        }
+        let name = format!("{} with{}", path.display(), self.options().replace(" --set", ""));
+        let changed = self.apply(path, text).and_then(|table| {
+            let seed = toml::from_str::<Seed>(text).map_err(|error| error.to_string())?.seed;
+            Ok(Scenario { seed, ..Scenario::of_table(&name, &table).map_err(|error| error.to_string())? })
+        });
+        match changed {
+            Ok(scenario) if scenario.app_visit.is_empty() => Ok(scenario),
+            // An error in the file itself has a line number.
+            other => scenario::parse(path, text).and(other),
+        }
+    }
+
+    /// Returns the changed file without its seed, which can be too large for a `Table`.
+    pub fn apply(&self, path: &Path, text: &str) -> Result<Table, String> {
+        let mut document = DeTable::parse(text).map_err(|error| error.to_string())?;
+        document.get_mut().remove("seed");
+        let mut table = Table::deserialize(toml::Deserializer::from(document))
+            .map_err(|error| format!("{}: {}", path.display(), error.message()))?;
+        table.entry("name").or_insert(path.file_stem().unwrap_or_default().to_string_lossy().as_ref().into());
+        let mut file = Value::Table(table);
+        self.set.iter().try_for_each(|setting| setting.apply(0, &mut file))?;
+        let Value::Table(table) = file else { unreachable!("a setting cannot replace the whole file") };
+        Ok(table)
+    }
+}

@@ -1,0 +1,111 @@
+//! Short answers to unknown keys: the closest known one, or the section where it belongs.
+
+use cartwheel_toml::{Problem, ValueError};
+
+use super::FurtherKeys;
+use super::file::Scenario;
+use super::shorthand::WORKLOADS;
+
+const SECTIONS: [&str; 9] =
+    ["cluster", "", "workload", "network", "disk", "clock", "nemesis", "expiry", "expect"];
+
+const SIMILARITY_MIN: f64 = 0.6;
+
+/// Words of other systems, each with ours.
+const SYNONYMS: [(&str, &str); 14] = [
+    ("replicas", "n"),
+    ("replication_factor", "n"),
+    ("n_val", "n"),
+    ("read_quorum", "r"),
+    ("write_quorum", "w"),
+    ("size", "nodes"),
+    ("description", "about"),
+    ("duration", "lasts"),
+    ("for", "lasts"),
+    ("until", "lasts"),
+    ("start", "at"),
+    ("time", "at"),
+    ("nodes", "side"),
+    ("node", "side"),
+];
+
+/// Returns the keys of a section, as the parser lists them for a key that it does not know.
+fn keys_of(section: &str) -> Vec<&'static str> {
+    let tables = match section {
+        "" => vec![String::new()],
+        "workload" => WORKLOADS.map(|kind| format!("[workload.{kind}]")).into(),
+        _ => vec![format!("[{section}]")],
+    };
+    let mut keys = further_keys_of(section);
+    for table in tables {
+        let text = format!("{table}\n'?' = 0");
+        let parsed = cartwheel_toml::document(&text)
+            .map(|document| cartwheel_toml::split::<Scenario, FurtherKeys>(document, &[]));
+        if let Ok(Err(ValueError { problem: Problem::UnknownKey(known), .. })) = parsed {
+            keys.extend(known);
+        }
+    }
+    keys
+}
+
+fn further_keys_of(section: &str) -> Vec<&'static str> {
+    FurtherKeys::PATHS.iter().filter(|path| path.0 == section).map(|path| path.1).collect()
+}
+
+/// Returns the sections that have `key`, with `cluster` first. The top level has an empty name.
+pub fn sections_with(key: &str) -> Vec<&'static str> {
+    SECTIONS.into_iter().filter(|section| keys_of(section).contains(&key)).collect()
+}
+
+fn closest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
+    let word = word.to_lowercase();
+    let similarity = |key: &str| {
+        let is_part = word.len() > 3 && key.contains(&word);
+        strsim::normalized_damerau_levenshtein(&word, key).max(if is_part { SIMILARITY_MIN } else { 0.0 })
+    };
+    let best = known.iter().copied().rev().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+    best.filter(|key| similarity(key) >= SIMILARITY_MIN)
+}
+
+/// Returns the message for `error`. It lists all known keys only if none is close.
+pub(super) fn explain(error: &ValueError) -> String {
+    let path = error.path();
+    let (table, key) = path.rsplit_once('.').unwrap_or(("", &path));
+    match &error.problem {
+        Problem::UnknownKey(known) => {
+            let is_workload = table.strip_prefix("workload.").is_some_and(|kind| WORKLOADS.contains(&kind));
+            let further = further_keys_of(if is_workload { "workload" } else { table });
+            match tip(table, key, &[known, &further[..]].concat()) {
+                Some(tip) => format!("unknown field `{key}`; {tip}"),
+                None => further.iter().fold(error.message.clone(), |list, key| format!("{list}, `{key}`")),
+            }
+        }
+        Problem::UnknownVariant(name, known) => match closest(name, known) {
+            Some(other) => format!("unknown variant `{name}`; did you mean `{other}`?"),
+            None => error.message.clone(),
+        },
+        _ if path == "cluster.replication" => format!("{}; the number of replicas is `n`", error.message),
+        _ => error.message.clone(),
+    }
+}
+
+fn tip(table: &str, key: &str, known: &[&str]) -> Option<String> {
+    let question = |other: &str| format!("did you mean `{other}`?");
+    if let Some((_, ours)) = SYNONYMS.iter().find(|(theirs, ours)| *theirs == key && known.contains(ours)) {
+        return Some(question(ours));
+    }
+    if let Some(stem) = key.strip_suffix("_ms").filter(|stem| known.contains(stem)) {
+        return Some(format!("write `{stem}` with a unit, such as \"250ms\""));
+    }
+    let close = closest(key, known);
+    // In a fault, `nodes` is more likely a typo than a setting of the cluster.
+    let is_inline = table.contains("].");
+    let sections = sections_with(key)
+        .into_iter()
+        .filter(|section| !is_inline && (section.is_empty() || !table.starts_with(section)));
+    let places = Vec::from_iter(sections.map(|section| match section {
+        "" => "at the top of the file, before any section".into(),
+        _ => format!("in [{section}]"),
+    }));
+    if places.is_empty() { close.map(question) } else { Some(format!("it belongs {}", places.join(" or "))) }
+}
