@@ -6,6 +6,7 @@ pub(crate) mod endpoint;
 mod environment;
 mod error;
 mod first_ring;
+mod notation;
 mod quorum;
 pub(crate) mod reload;
 mod tls;
@@ -221,7 +222,13 @@ impl Settings {
         path: &Path,
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, SettingsError> {
-        let fail = |error| FileError::invalid(path, error);
+        let fail = |mut error| {
+            let line = match &mut error {
+                ConfigError::Toml(error) | ConfigError::Unquoted { error, .. } => error.line.take(),
+                _ => None,
+            };
+            FileError::Invalid { path: path.to_owned(), line, error }
+        };
         let text = std::fs::read_to_string(path)
             .map_err(|error| FileError::Unreadable { path: path.to_owned(), error })?;
         let file = environment::parse_with(&text, environment).map_err(fail)?;
@@ -396,7 +403,7 @@ impl ConfigFile {
 }
 
 fn parse(text: &str) -> Result<ConfigFile, ConfigError> {
-    cartwheel_toml::parse(text).map_err(|mistake| match mistake {
+    notation::parse(text).map_err(|mistake| match mistake {
         Mistake::Syntax { line, message } => syntax_error(text, line, message),
         Mistake::Value { path, message } => TomlError::at_key(text, path, message).into(),
     })
@@ -423,7 +430,7 @@ fn is_fixed_by(text: &str, number: usize, replacement: &str) -> bool {
     let mut lines: Vec<&str> = text.lines().collect();
     lines[number - 1] = replacement;
     let key = replacement.split(' ').next().unwrap_or_default();
-    match cartwheel_toml::parse::<ConfigFile>(&lines.join("\n")) {
+    match notation::parse(&lines.join("\n")) {
         Ok(_) => true,
         Err(Mistake::Value { path, .. }) => path.rsplit('.').next() != Some(key),
         // Another syntax error, possibly on the same line, kept the parser from checking types.
@@ -655,7 +662,7 @@ mod tests {
                 GOOD.replace("r = 1", "hint_interval_ms = 0"),
                 "hint_interval_ms: 0 is not allowed; expected 1..=",
             ),
-            (GOOD.replace("8098", "port"), "http: invalid socket address syntax"),
+            (GOOD.replace("8098", "port"), "http: cannot listen on \"127.0.0.1:port\""),
             (
                 format!("{GOOD}\n[[member]]\nname = \"n1\"\npeer = \"127.0.0.1:1\""),
                 "member.name: \"n1\" is listed twice",
@@ -672,7 +679,10 @@ mod tests {
         };
         assert_eq!(hint("data = C:\\data").as_deref(), Some("data = 'C:\\data'"));
         assert_eq!(hint("data = \"data\"\npartitions = 64,"), None);
-        assert_eq!(hint("data = \"data\"\nheader_bytes_max = 64 KiB"), None);
+        assert_eq!(
+            hint("data = \"data\"\nheader_bytes_max = 64 KiB").as_deref(),
+            Some("header_bytes_max = \"64 KiB\"")
+        );
         assert_eq!(hint("data = \"data\"\npartitions = 64\npartitions = 64"), None);
     }
 

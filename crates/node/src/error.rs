@@ -8,12 +8,12 @@ use std::path::PathBuf;
 pub enum FileError<E> {
     #[error("{}: cannot be read: {error}", path.display())]
     Unreadable { path: PathBuf, error: io::Error },
-    #[error("{}: {error}", path.display())]
-    Invalid { path: PathBuf, error: E },
+    #[error("{}{}: {error}", path.display(), line.map(|line| format!(":{line}")).unwrap_or_default())]
+    Invalid { path: PathBuf, line: Option<usize>, error: E },
 }
 
 impl<E> FileError<E> {
     pub(crate) fn invalid(path: impl Into<PathBuf>, error: E) -> Self {
-        Self::Invalid { path: path.into(), error }
+        Self::Invalid { path: path.into(), line: None, error }
     }
 }

@@ -7,7 +7,7 @@
 use cartwheel_toml::Mistake;
 use toml::{Table, Value};
 
-use super::{ConfigError, ConfigFile, TomlError, parse};
+use super::{ConfigError, ConfigFile, TomlError, notation, parse};
 
 pub(super) const PREFIX: &str = "CARTWHEEL_SET_";
 
@@ -50,10 +50,13 @@ fn merge(file: &Table, variables: &[Variable]) -> Result<ConfigFile, ConfigError
     let mut errors = vec![None; variables.len()];
     loop {
         let mut table = file.clone();
+        for (name, _) in variables {
+            table.remove(&notation::other_spelling(&name.to_ascii_lowercase()));
+        }
         for ((name, _), value) in variables.iter().zip(&values) {
             override_setting(&mut table, name, value.clone())?;
         }
-        let (path, message) = match cartwheel_toml::parse(&table.to_string()) {
+        let (path, message) = match notation::parse(&table.to_string()) {
             Ok(file) => return Ok(file),
             Err(Mistake::Value { path, message }) => (path, message),
             Err(Mistake::Syntax { message, .. }) => (String::new(), message),

@@ -33,9 +33,16 @@ pub fn is_provable(name: &str) -> bool {
 }
 
 impl ConfigFile {
-    /// Resolves all paths against `dir`, the directory of the configuration file.
+    /// Resolves all paths against `dir`, the directory of the configuration file. A leading `~` is the home
+    /// directory.
     pub(super) fn resolve(mut self, dir: &Path) -> Self {
-        self.paths().for_each(|path| *path = dir.join(&*path));
+        for path in self.paths() {
+            *path = match (path.strip_prefix("~"), std::env::home_dir()) {
+                // A node that has its data in a directory named `~` must not come up empty.
+                (Ok(rest), Some(home)) if !dir.join(&*path).exists() => home.join(rest),
+                _ => dir.join(&*path),
+            };
+        }
         self
     }
 

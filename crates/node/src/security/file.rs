@@ -103,7 +103,13 @@ pub enum NameError {
 
 pub(crate) fn read(file: &FileContent) -> Result<Policy, FileError<SecurityFileError>> {
     let text = std::str::from_utf8(&file.bytes).map_err(|_| SecurityFileError::NotUtf8);
-    text.and_then(parse).map_err(|error| file.invalid(error))
+    text.and_then(parse).map_err(|mut error| {
+        let line = match &mut error {
+            SecurityFileError::Toml(error) => error.line.take(),
+            _ => None,
+        };
+        FileError::Invalid { path: file.path.clone(), line, error }
+    })
 }
 
 fn parse(text: &str) -> Result<Policy, SecurityFileError> {
