@@ -3,6 +3,7 @@ use std::fmt;
 use std::time::Duration;
 
 use cartwheel_check::{Judgement, Ruling, Verdict};
+use cartwheel_sim::counted;
 use cartwheel_sim::internal::{Counter, Scenario, Transcript};
 use cartwheel_sim::report::{Measurements, Requests, percent};
 use serde::Serialize;
@@ -180,10 +181,39 @@ impl Report {
             && self.unmet.is_empty()
             && self.file_error.is_none()
             && self.is_available
-            && self
-                .linearizable
-                .as_ref()
-                .is_none_or(|ruling| ruling.violations() <= self.nonlinearizable_keys_max)
+            && self.is_linearizable_enough()
+    }
+
+    fn is_linearizable_enough(&self) -> bool {
+        self.linearizable.as_ref().is_none_or(|ruling| ruling.violations() <= self.nonlinearizable_keys_max)
+    }
+
+    /// Summarizes the run, and names every reason for which it is red.
+    fn headline(&self) -> String {
+        let verdict = &self.verdict;
+        let acked = verdict.acked_writes;
+        let writes = counted(acked as usize, "acknowledged write");
+        let mut parts = vec![match (&self.unsettled, verdict.lost.len()) {
+            (Some(_), _) => format!("{writes}, the cluster did not settle"),
+            (None, 0) if acked == 0 => "no write was acknowledged".to_owned(),
+            (None, 0) => format!("{writes}, none lost, all replicas agree"),
+            (None, 1) => format!("1 of {writes} was lost"),
+            (None, lost) => format!("{lost} of {writes} were lost"),
+        }];
+        parts.extend(
+            self.judgement.broken().map(|(guarantee, _)| format!("the guarantee {guarantee} was broken")),
+        );
+        let problems = [
+            (verdict.lost.is_empty() && !verdict.is_green(), "a key has wrong versions"),
+            (!self.ended.is_empty(), "a node exited unexpectedly"),
+            (!self.odd.is_empty(), "a response was unexpected"),
+            (!self.unmet.is_empty(), "an expected event did not happen"),
+            (self.file_error.is_some(), "the request file was not finished"),
+            (!self.is_available, "availability was too low"),
+            (!self.is_linearizable_enough(), "the history is not linearizable"),
+        ];
+        parts.extend(problems.iter().filter(|(is_found, _)| *is_found).map(|(_, text)| (*text).to_owned()));
+        parts.join(", ")
     }
 
     fn write_clients(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -229,11 +259,11 @@ impl Report {
             }
         }
         for (name, found) in [
-            ("never struck", &self.missed_faults),
+            ("not injected", &self.missed_faults),
             ("lost", &lost),
             ("resurrected", &verdict.resurrected),
             ("false sibling", &verdict.false_siblings),
-            ("done", &verdict.refused_but_done),
+            ("applied", &verdict.refused_but_done),
             ("ended", &self.ended),
             ("odd answer", &self.odd),
             ("not reached", &self.unmet),
@@ -320,6 +350,7 @@ fn seconds(ms: u64) -> String {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "verdict       {}: {}", if self.is_green() { "green" } else { "red" }, self.headline())?;
         writeln!(f, "scenario      {}, seed {}, on {} real nodes", self.scenario, self.seed, self.nodes)?;
         write!(f, "{}", self.judgement)?;
         let duration = seconds(self.lasted_ms);
@@ -343,20 +374,7 @@ impl fmt::Display for Report {
             writeln!(f, "shown again   {explained} old versions, which their clients had sent twice")?;
         }
         self.findings(f)?;
-        writeln!(f, "build         {}", self.build)?;
-        let acked = self.verdict.acked_writes;
-        let verdict = if self.is_green() { "green" } else { "RED" };
-        let lost = self.verdict.lost.len();
-        let summary = match (&self.unsettled, lost) {
-            (Some(_), _) => format!("{acked} writes were acknowledged, and the cluster did not settle"),
-            (None, 0) if acked == 0 => "no write was acknowledged".to_owned(),
-            (None, 0) => format!("all {acked} acknowledged writes are present, all homes agree"),
-            (None, _) => format!("{lost} of {acked} acknowledged writes were lost"),
-        };
-        write!(f, "verdict       {verdict}: {summary}")?;
-        self.judgement
-            .broken()
-            .try_for_each(|(guarantee, _)| write!(f, ", the guarantee {guarantee} was broken"))
+        write!(f, "build         {}", self.build)
     }
 }
 

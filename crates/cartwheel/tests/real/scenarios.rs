@@ -53,3 +53,11 @@ fn the_same_requests_fail_on_real_nodes_and_in_the_simulator() {
     assert_eq!(real["visits"], simulated["visits"]);
     assert!(real["ignored"]["disk.update_bytes"].is_string(), "{real}");
 }
+
+#[test]
+#[ignore = "second tier: slow"]
+fn the_verdict_comes_first() {
+    let words = ["real", "split-carts", "--loopback", "--duration=2s"];
+    let output = cartwheel().args(words).output().expect("it runs");
+    assert!(output.stdout.starts_with(b"verdict       green: "), "{output:?}");
+}
