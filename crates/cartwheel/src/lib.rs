@@ -41,7 +41,7 @@ pub use cartwheel_core::read_policy;
 pub use cartwheel_sim::scenario::register_read_policy;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::common::output;
+use crate::common::{files, output};
 
 /// An always-writable, leaderless key-value store modelled on Amazon's Dynamo, with a simulator that tests
 /// it.
@@ -92,6 +92,7 @@ pub fn run() -> ExitCode {
         Command::Completions { shell } => manual::completions(Cli::command(), shell),
         Command::Man { dir } => manual::man(Cli::command(), dir.as_deref()),
     };
+    files::report_replaced();
     let status = result.unwrap_or_else(|why| output::report_bad_input(&why));
     let status = output::unwritten_result().map_or(status, |why| output::report_bad_input(&why));
     simulate::watch::exit_by_signal();

@@ -1,15 +1,22 @@
 //! Atomic file writes, where the file system allows them.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::time::SystemTime;
 
 use tempfile::{NamedTempFile, TempPath};
 
-/// The device and inode of each request file that this process reads.
-static REQUEST_FILES: Mutex<Vec<(u64, u64)>> = Mutex::new(Vec::new());
+/// The device and inode of each protected input of this process, with its description.
+static INPUTS: Mutex<BTreeMap<(u64, u64), &str>> = Mutex::new(BTreeMap::new());
+/// What each output path held before this process first touched it.
+static OUTPUTS: Mutex<BTreeMap<PathBuf, Option<Revision>>> = Mutex::new(BTreeMap::new());
+
+/// A file's inode and modification time.
+type Revision = (u64, SystemTime);
 
 /// The mode of a file, before the umask.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,7 +74,7 @@ fn may_be_writable(error: &io::Error) -> bool {
 
 /// Opens and truncates `path`. Pipes and devices keep their mode.
 pub fn open_in_place(path: &Path, readers: Readers) -> io::Result<File> {
-    check_is_not_input(path)?;
+    register_output(path)?;
     let file = File::options().write(true).create(true).truncate(false).mode(readers as u32).open(path)?;
     if file.metadata()?.is_file() {
         if readers == Readers::Owner {
@@ -81,7 +88,7 @@ pub fn open_in_place(path: &Path, readers: Readers) -> io::Result<File> {
 /// Creates a temporary file next to `path`, so that [`NamedTempFile::persist`] can move it there.
 pub fn temporary_for(path: &Path, readers: Readers) -> io::Result<NamedTempFile> {
     const NAME_BYTES_MAX: usize = 200;
-    check_is_not_input(path)?;
+    register_output(path)?;
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     tempfile::Builder::new()
         .prefix(&format!(".{}.", &name[..name.floor_char_boundary(NAME_BYTES_MAX)]))
@@ -115,7 +122,7 @@ pub fn directory(path: &Path) -> &Path {
 /// Checks that the file can be written later, creating its parent directories if necessary. Deletes an
 /// existing file, which could be mistaken for the result if this process is killed.
 pub fn prepare(path: &Path) -> Result<(), String> {
-    let opened = check_is_not_input(path)
+    let opened = register_output(path)
         .and_then(|()| fs::create_dir_all(directory(path)))
         .and_then(|()| File::options().create(true).append(true).open(path));
     opened.map_err(|error| cannot_write(path, &error))?;
@@ -159,16 +166,58 @@ pub fn protect_scenario<'a>(
 /// Prevents all functions in this module from overwriting the request file, under any name. Its path comes
 /// from the scenario rather than the command line, so a command cannot compare it with its outputs up front.
 pub fn protect_requests(path: &Path) {
-    REQUEST_FILES.lock().unwrap_or_else(PoisonError::into_inner).extend(identity(path));
+    protect_input(path, "the scenario's request file");
+}
+
+/// Prevents all functions in this module from overwriting `path`, under any name.
+pub fn protect_input(path: &Path, description: &'static str) {
+    INPUTS.lock().unwrap_or_else(PoisonError::into_inner).extend(identity(path).zip(Some(description)));
 }
 
 pub fn check_is_not_input(output: &Path) -> io::Result<()> {
-    let inputs = REQUEST_FILES.lock().unwrap_or_else(PoisonError::into_inner);
-    if identity(output).is_some_and(|output| inputs.contains(&output)) {
-        Err(io::Error::other("it is the scenario's request file; choose another file"))
+    let inputs = INPUTS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(description) = identity(output).and_then(|output| inputs.get(&output)) {
+        Err(io::Error::other(format!("it is {description}; choose another file")))
     } else {
         Ok(())
     }
+}
+
+fn register_output(path: &Path) -> io::Result<()> {
+    check_is_not_input(path)?;
+    let mut outputs = OUTPUTS.lock().unwrap_or_else(PoisonError::into_inner);
+    outputs.entry(resolve_links(path)).or_insert_with_key(|path| revision(path));
+    Ok(())
+}
+
+/// Returns `None` unless `path` is a file with content to lose.
+fn revision(path: &Path) -> Option<Revision> {
+    let file = fs::symlink_metadata(path).ok().filter(|found| found.is_file() && found.len() > 0)?;
+    Some((file.ino(), file.modified().ok()?))
+}
+
+/// Names the files that the command has replaced. This happens afterwards, because a command may write a file
+/// several times, or fail and leave the old one.
+pub fn report_replaced() {
+    let outputs = std::mem::take(&mut *OUTPUTS.lock().unwrap_or_else(PoisonError::into_inner));
+    for (path, before) in outputs {
+        if before.is_some() && before != revision(&path) {
+            let verb = if path.exists() { "replaced" } else { "removed" };
+            super::output::print_progress(&format!("cartwheel: {verb} the existing {}", path.display()));
+        }
+    }
+}
+
+/// Rejects a name whose extension promises a well-known format other than `extension`. Neutral names, such as
+/// `/dev/stdout` or `shop.monday`, pass.
+pub fn check_format(path: &Path, extension: &str) -> Result<(), String> {
+    const FORMATS: &str = "7z br bz2 gz lz4 tar tgz xz zip zst csv jsonl parquet sql tsv xlsx \
+                           bmp eps gif jpeg jpg pdf png svg svgz tiff webp";
+    let found = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
+    if found != extension && FORMATS.split(' ').any(|format| format == found) {
+        return Err(format!("{}: this command writes .{extension}, not .{found}", path.display()));
+    }
+    Ok(())
 }
 
 fn identity(path: &Path) -> Option<(u64, u64)> {

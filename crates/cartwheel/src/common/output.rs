@@ -106,8 +106,23 @@ pub fn print_progress(message: &impl Display) {
 }
 
 pub fn progress_bar(length: Option<u64>, template: &str) -> ProgressBar {
-    let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
+    let style =
+        ProgressStyle::with_template(&fitted(template)).unwrap_or_else(|_| ProgressStyle::default_bar());
     ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr()).with_style(style)
+}
+
+/// Makes the bar, or else the message, take the width that the terminal has left. indicatif allows only one
+/// such element per line.
+fn fitted(template: &str) -> String {
+    if let Some((before, rest)) = template.split_once("{bar:")
+        && let Some((_, after)) = rest.split_once('}')
+    {
+        format!("{before}{{wide_bar}}{after}")
+    } else if template.contains("{wide_") {
+        template.to_owned()
+    } else {
+        template.replace("{msg}", "{wide_msg}")
+    }
 }
 
 /// Returns a spinner that shows `template` and the elapsed time until it is dropped.
@@ -136,5 +151,13 @@ mod tests {
         let name = "ä\x1b[2J\u{9b}\r.\n";
         assert_eq!(as_text(&name), "ä\\u001b[2J\\u009b\\u000d.\n");
         assert_eq!(serde_json::from_str::<String>(&as_text(&to_json(&name))).expect("JSON"), name);
+    }
+
+    #[test]
+    fn one_element_of_a_progress_bar_adapts_to_the_terminal() {
+        for template in ["{bar:30} {pos}, {msg}", "{wide_bar} {pos}, {msg}"] {
+            assert_eq!(fitted(template), "{wide_bar} {pos}, {msg}");
+        }
+        assert_eq!(fitted("{spinner} {msg}"), "{spinner} {wide_msg}");
     }
 }

@@ -29,6 +29,9 @@ pub struct Args {
     /// How to interpret names. By default a name is literal, unless only its printed interpretation exists.
     #[arg(long, value_name = "HOW")]
     names: Option<Reading>,
+    /// Replace the file if it exists, which is also the default.
+    #[arg(long = "force")]
+    _force: bool,
 }
 
 #[derive(Default, Serialize)]

@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 use tempfile::TempPath;
 
 use crate::common::files::{
-    Readers, cannot_write, directory, is_replaceable, open_in_place, resolve_links, temporary_for,
+    Readers, cannot_write, check_format, directory, is_replaceable, open_in_place, resolve_links,
+    temporary_for,
 };
 
 const FORMAT: u64 = 1;
@@ -32,6 +33,9 @@ pub struct Writer {
 
 impl Writer {
     pub fn create(path: &Path) -> Result<Self, String> {
+        check_format(path, "jsonl").map_err(|why| {
+            format!("{why}; to compress or convert, use a pipe: cartwheel export - | gzip > FILE")
+        })?;
         let (file, temporary) = Self::open(path).map_err(|error| cannot_write(path, &error))?;
         Ok(Self { out: BufWriter::new(file), path: path.to_owned(), temporary, bytes: 0 })
     }

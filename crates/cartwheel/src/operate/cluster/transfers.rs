@@ -14,7 +14,7 @@ use serde::Serialize;
 use self::progress::{Progress, Rates};
 use super::{show, space};
 use crate::common::client::Client;
-use crate::common::output::{print_progress, print_result, progress_bar};
+use crate::common::output::{counted, print_progress, print_result, progress_bar};
 use crate::common::survey::{NodeSurvey, Survey, survey};
 use crate::common::table::Table;
 
@@ -257,11 +257,11 @@ async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
         let state = Some((now.epoch, now.done, now.handoff_open(), waits, now.waits_for.len()));
         if bars.all.is_hidden() && last_printed != state {
             let Transfers { phase, epoch, all, done, .. } = &now;
-            let open = now.handoff_open();
+            let open = counted(now.handoff_open(), "partition");
             let sentences = now.progress().sentence().into_iter().chain(now.waits_for.iter().cloned());
             let details: String = sentences.map(|sentence| format!("; {sentence}")).collect();
             print_progress(&format!(
-                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} partitions to scan{details}"
+                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} to scan{details}"
             ));
             last_printed = state;
         }
@@ -285,7 +285,7 @@ impl ProgressBars {
     fn new() -> Self {
         let all = MultiProgress::new();
         let bar = |template: &str| all.add(progress_bar(Some(0), template));
-        let fetches_bar = bar("fetched by new homes  {bar:40} {pos}/{len}  {msg}");
+        let fetches_bar = bar("fetched by new homes  {bar:40} {pos}/{len}\n{msg}");
         let handoff_bar = bar("scanned               {bar:40} {pos}/{len}\n{msg}");
         Self { all, fetches_bar, handoff_bar }
     }

@@ -14,7 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const SILENCE_MAX: Duration = Duration::from_mins(10);
 
 pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode, String> {
-    let bar = progress_bar(Some(0), "{bar:30} {bytes} of {total_bytes} checked ({elapsed}) {msg}");
+    let bar = progress_bar(Some(0), "{bar:30} {bytes} of {total_bytes} checked ({elapsed})\n{msg}");
     let Pass { node, before, now, .. } = run(client, "/cartwheel/scrub", &bar, |disk| disk.scrubs).await?;
     let damaged = now.damaged_files.saturating_sub(before.damaged_files) as usize;
     print_result(json, &now, |_| match damaged {
