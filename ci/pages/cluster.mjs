@@ -10,12 +10,14 @@ export async function startCluster(nodes) {
   const dev = start("inherit", "dev", "--nodes", String(nodes), "--http-port", PORT);
   /** @type {Record<string, number>} */
   const pids = {};
+  let address = "";
   for await (const line of createInterface(dev.stdout)) {
     const node = /^(n\d+) .* pid (\d+)$/.exec(line);
     if (node) pids[node[1]] = Number(node[2]);
-    if (line.startsWith("status page: ")) return dev.stdout.resume(), { address: line.split(" ")[2], pids };
+    if (line.startsWith("status page: ")) address = line.split(" ")[2];
+    if (line.startsWith("ready")) return dev.stdout.resume(), { address, pids };
   }
-  throw new Error("cartwheel dev exited without printing the address of the status page");
+  throw new Error("cartwheel dev exited before it was ready");
 }
 
 /** @param {string} name */

@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use self::child::{Child, Exit};
 use self::node::Node;
 use crate::common::build::warn_if_slow;
+use crate::common::files::report_replaced;
 use crate::common::output::{CommandResult, print_line, report_bad_input};
 use crate::common::signals::{stop_signal, terminal_closed};
 
@@ -69,6 +70,7 @@ pub fn run(args: Args) -> CommandResult {
         return add(data);
     }
     let nodes = layout::prepare(&args.data.data, args.nodes, args.http_port, args.tls)?;
+    report_replaced();
     warn_if_slow();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
@@ -103,7 +105,6 @@ async fn cluster(Args { data: Data { data }, restart, .. }: Args, nodes: &[Node]
             for node in nodes {
                 print_line(&format!("{}  protocol buffers: {}", node.name, node.pb));
             }
-            print_line(&format!("status page: http://{}/status", nodes[0].http));
             print_line(&format!(
                 "ready; data, logs and configurations are in {}; Ctrl-C stops the nodes",
                 data.display()
@@ -148,6 +149,9 @@ impl Cluster<'_> {
                     let node = &self.nodes[exit.index];
                     return Err(format!("{} {}: {}", node.name, exit.description, node.last_log_line()));
                 }
+            }
+            if index == 0 {
+                print_line(&format!("status page: http://{}/status", node.http));
             }
             print_line(&format!("{}  http://{}  pid {}", node.name, node.http, self.children[&index].pid));
         }

@@ -35,15 +35,13 @@ impl DevCluster {
             .expect("the binary");
         let lines = BufReader::new(process.stdout.take().expect("piped")).lines();
         let mut dev = Self { process, lines, nodes: Vec::new() };
+        assert_eq!(dev.line(), format!("status page: http://127.0.0.1:{port}/status"));
         loop {
             let line = dev.line();
             if line.starts_with("ready") {
                 return dev;
             }
-            if line.contains("https://")
-                || line.contains("protocol buffers")
-                || line.starts_with("status page")
-            {
+            if line.contains("https://") || line.contains("protocol buffers") {
                 continue;
             }
             dev.nodes.push(parse_node(&line));

@@ -9,6 +9,7 @@ use cartwheel_node::ConfigFile;
 
 use super::node::{Node, config_path, load};
 use super::tls;
+use crate::common::output::counted;
 
 const HTTP_PORT_DEFAULT: u16 = 8098;
 const NODES_DEFAULT: u16 = 3;
@@ -26,7 +27,10 @@ pub fn prepare(
     let with_tls = with_tls || tls::has_tls(dir);
     if let Some(nodes) = nodes.filter(|nodes| existing != 0 && existing != *nodes) {
         let advice = "omit --nodes, add nodes with `cartwheel dev add`, or use another directory";
-        return Err(refusal(dir, &format!("holds {existing} nodes, not {nodes}; {advice}")));
+        return Err(refusal(
+            dir,
+            &format!("holds {}, not {nodes}; {advice}", counted(existing.into(), "node")),
+        ));
     }
     let count = if existing == 0 { nodes.unwrap_or(NODES_DEFAULT) } else { existing };
     let http_port = match http_port {
