@@ -3,6 +3,7 @@
 pub mod access;
 pub mod build;
 pub mod client;
+pub mod duration;
 pub mod files;
 pub mod output;
 pub mod signals;

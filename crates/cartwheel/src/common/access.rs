@@ -7,20 +7,26 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cartwheel_node::CallerTls;
 
-use super::client::Client;
+use super::client::{Client, choose};
+use super::files::protect_input;
+
+pub const NODE_VARIABLE: &str = "CARTWHEEL_NODE";
+pub const NODE_DEFAULT: &str = "http://127.0.0.1:8098";
 
 #[derive(clap::Args)]
 #[group(id = "access")]
 pub struct Args {
-    /// Node to send the command to; any node in the cluster will do.
+    /// Node to send the command to; any node in the cluster will do. Of several (repeated or
+    /// comma-separated), the first that is ready is used.
     #[arg(
         long,
         global = true,
-        env = "CARTWHEEL_NODE",
-        default_value = "http://127.0.0.1:8098",
+        env = NODE_VARIABLE,
+        default_value = NODE_DEFAULT,
+        value_delimiter = ',',
         value_name = "URL"
     )]
-    node: Client,
+    node: Vec<Client>,
     /// CA certificate used to verify the nodes (PEM file); required for https URLs.
     #[arg(long, global = true, env = "CARTWHEEL_CA", value_name = "FILE")]
     ca: Option<PathBuf>,
@@ -39,27 +45,48 @@ impl Args {
     /// Returns a client that authenticates as `--user`, if given. Fails if a file is invalid or a password
     /// would be sent without TLS.
     pub fn client(&self) -> Result<Client, String> {
-        let mut node = self.client_without_user()?;
-        let Some(user) = &self.user else { return Ok(node) };
+        let Some(user) = &self.user else { return self.client_without_user() };
         // Without TLS, anybody on the network could read the password.
-        if !node.uses_tls {
+        if let Some(node) = self.node.iter().find(|node| !node.uses_tls) {
             return Err(format!("{node}: passwords are only sent over https; use the node's https address"));
         }
+        let mut node = self.client_without_user()?;
         let password = std::env::var("CARTWHEEL_PASSWORD").unwrap_or_default();
         node.credentials = Some(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))));
         Ok(node)
     }
 
-    /// Returns a client that sends no password, for public endpoints.
+    /// Returns a client that sends no password, for public endpoints. Blocks to probe the nodes if there are
+    /// several.
     pub fn client_without_user(&self) -> Result<Client, String> {
+        for path in [&self.ca, &self.certificate, &self.key].into_iter().flatten() {
+            protect_input(path, "a certificate or key that this command reads");
+        }
         let identity = self.certificate.as_deref().zip(self.key.as_deref());
-        let mut node = self.node.clone();
-        node.tls = self
-            .ca
-            .as_deref()
-            .map(|ca| CallerTls::new(ca, identity))
-            .transpose()
-            .map_err(|error| error.to_string())?;
-        Ok(node)
+        let tls = self.ca.as_deref().map(|ca| CallerTls::new(ca, identity));
+        let tls = tls.transpose().map_err(|error| error.to_string())?;
+        let mut nodes = self.node.clone();
+        for node in &mut nodes {
+            node.tls.clone_from(&tls);
+        }
+        if let [only] = &nodes[..] {
+            return Ok(only.clone());
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
+        let chosen = runtime.block_on(choose(&nodes)).clone();
+        // Do not wait for a DNS lookup that has timed out.
+        runtime.shutdown_background();
+        Ok(chosen)
+    }
+
+    /// Rejects several addresses, for a command that is about the node that receives it.
+    pub fn require_one_node(&self) -> Result<(), String> {
+        match self.node.len() {
+            1 => Ok(()),
+            count => {
+                Err(format!("this command is about one node, but {count} are given; choose with --node URL"))
+            }
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! An HTTP client for one node. Each request uses a new connection.
 
 use std::fmt;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
 use std::str::FromStr;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::output::report_failure;
+use super::output::{print_progress, report_failure};
 
 /// Set by `cartwheel.fuzz` for its subprocesses. Holds the path of a file in which they report attempts to
 /// reach real nodes.
@@ -46,8 +46,8 @@ pub struct Client {
     /// The value of the `Authorization` header.
     pub credentials: Option<String>,
     pub response_timeout: Duration,
-    /// What to suggest to the operator if the node does not respond.
-    advice: &'static str,
+    /// Whether the address came from the cluster rather than from the user.
+    is_discovered: bool,
     retries_while_opening: bool,
 }
 
@@ -55,13 +55,14 @@ pub struct Client {
 #[derive(Debug)]
 pub struct NoResponse {
     why: String,
+    advice: &'static str,
     /// Whether the node may have received the request.
     pub is_sent: bool,
 }
 
 impl From<NoResponse> for String {
     fn from(failure: NoResponse) -> Self {
-        failure.why
+        format!("{}; {}", failure.why, failure.advice)
     }
 }
 
@@ -71,6 +72,32 @@ pub fn run_command(command: impl Future<Output = Result<ExitCode, String>>) -> E
         Ok(runtime) => runtime.block_on(command).unwrap_or_else(|why| report_failure(&why)),
         Err(error) => report_failure(&format!("cannot start: {error}")),
     }
+}
+
+/// Returns the first of `nodes` that is ready, or else the first that responds, or else the last, whose error
+/// the command will report. Only probes move from node to node, so no write can be applied twice.
+pub async fn choose(nodes: &[Client]) -> &Client {
+    let mut chosen = None;
+    let mut failures = Vec::new();
+    for (index, node) in nodes.iter().enumerate() {
+        let probe = Client { response_timeout: CONNECT_TIMEOUT, credentials: None, ..node.clone() };
+        match probe.send_with(Method::GET, "/ready", &[], Bytes::new()).await {
+            Ok(response) if response.status().is_success() => {
+                chosen = Some(index);
+                break;
+            }
+            Ok(response) => {
+                chosen.get_or_insert(index);
+                failures.push(node.failure(&response));
+            }
+            Err(failure) => failures.push(failure.why),
+        }
+    }
+    let chosen = chosen.unwrap_or(nodes.len() - 1);
+    for (why, next) in failures[..chosen].iter().zip(&nodes[1..]) {
+        print_progress(&format!("cartwheel: {why}; trying {next}"));
+    }
+    &nodes[chosen]
 }
 
 impl fmt::Display for Client {
@@ -84,6 +111,10 @@ impl FromStr for Client {
 
     /// Parses `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`. Without a scheme, `http` is used.
     fn from_str(text: &str) -> Result<Self, String> {
+        let text = text.trim();
+        if text.starts_with("pb://") {
+            return Err("this command needs the node's HTTP port, not its protocol buffers port".to_owned());
+        }
         let (uses_tls, rest) = match text.strip_prefix(HTTPS) {
             Some(rest) => (true, rest),
             None => (false, text.strip_prefix(HTTP).unwrap_or(text)),
@@ -94,14 +125,13 @@ impl FromStr for Client {
         let authority = authority.ok_or_else(|| {
             format!("{text:?} is not a node's URL; use http://HOST:PORT or https://HOST:PORT")
         })?;
-        let advice = "select a running node with --node URL or CARTWHEEL_NODE";
         Ok(Self {
             authority,
             uses_tls,
             tls: None,
             credentials: None,
             response_timeout: RESPONSE_TIMEOUT,
-            advice,
+            is_discovered: false,
             retries_while_opening: false,
         })
     }
@@ -113,7 +143,7 @@ impl Client {
         let other_node: Self = format!("{}{address}", if self.uses_tls { HTTPS } else { HTTP }).parse()?;
         Ok(Self {
             authority: other_node.authority,
-            advice: "check that the node is running",
+            is_discovered: true,
             retries_while_opening: false,
             ..self.clone()
         })
@@ -207,14 +237,21 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Response<Bytes>, NoResponse> {
-        let failure = |why, is_sent| NoResponse { why: format!("{self}: {why}; {}", self.advice), is_sent };
         let stream = timeout(CONNECT_TIMEOUT.min(self.response_timeout), self.connect()).await;
-        let stream = stream.unwrap_or_else(|_| Err("cannot connect: timed out".to_owned()));
-        let stream = stream.map_err(|why| failure(why, false))?;
+        let stream = stream.unwrap_or_else(|_| Err(self.unsent("cannot connect: timed out")))?;
         let time_max = self.response_timeout;
         let result = timeout(time_max, self.exchange(stream, method, path, headers, body)).await;
         let result = result.unwrap_or_else(|_| Err(format!("no response within {} s", time_max.as_secs())));
-        result.map_err(|why| failure(why, true))
+        result.map_err(|why| NoResponse { is_sent: true, ..self.unsent(&why) })
+    }
+
+    fn unsent(&self, why: &str) -> NoResponse {
+        let advice = if self.is_discovered {
+            "check that the node is running"
+        } else {
+            "select a running node with --node URL or CARTWHEEL_NODE"
+        };
+        NoResponse { why: format!("{self}: {why}"), advice, is_sent: false }
     }
 
     /// Formats an error response from the Riak API, whose errors are plain text.
@@ -246,23 +283,32 @@ impl Client {
         format!("{self}: {why}")
     }
 
-    async fn connect(&self) -> Result<Stream, String> {
+    async fn connect(&self) -> Result<Stream, NoResponse> {
         // A simulated application must not reach real nodes, which could be in production.
         if let Some(complaints) = std::env::var_os(SIMULATING).filter(|file| !file.is_empty()) {
             if let Ok(mut file) = std::fs::File::options().append(true).open(complaints) {
                 _ = writeln!(file, "the command cartwheel");
             }
-            return Err(format!(
+            return Err(self.unsent(&format!(
                 "this command was started by a simulated application; unset {SIMULATING} to reach real nodes"
-            ));
+            )));
         }
         let host = self.authority.host().trim_matches(['[', ']']);
         let stream = TcpStream::connect((host, self.authority.port_u16().unwrap_or(80))).await;
-        let stream = stream.map_err(|error| format!("cannot connect: {error}"))?;
+        let stream = stream.map_err(|error| {
+            let mut failure = self.unsent(&format!("cannot connect: {error}"));
+            if error.kind() == ErrorKind::ConnectionRefused && !self.is_discovered {
+                failure.advice =
+                    "select a running node with --node URL, or start a cluster with `cartwheel dev`";
+            }
+            failure
+        })?;
         match &self.tls {
             _ if !self.uses_tls => Ok(Box::new(stream)),
-            None => Err("https requires a trusted certificate authority: pass --ca FILE".to_owned()),
-            Some(tls) => tls.connect(host, stream).await.map_err(|error| format!("TLS: {error}")),
+            None => Err(self.unsent("https requires a trusted certificate authority: pass --ca FILE")),
+            Some(tls) => {
+                tls.connect(host, stream).await.map_err(|error| self.unsent(&format!("TLS: {error}")))
+            }
         }
     }
 
@@ -284,6 +330,9 @@ impl Client {
         let request = request.body(body).map_err(|error| error.to_string())?;
         let response = async { Connection::new(stream).await?.send(request, RESPONSE_BYTES_MAX).await };
         response.await.map_err(|error| match error {
+            Error::NoResponse(error) if error.is_parse() => {
+                "not an HTTP port; it may be the node's protocol buffers port, or need https://".to_owned()
+            }
             Error::NoResponse(error) => format!("connection lost: {error}"),
             Error::Body(error) => format!("truncated response: {error}"),
         })

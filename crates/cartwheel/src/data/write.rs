@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::get::read_data_type;
 use super::object::{KeyArgs, NOT_FOUND, Target, is_not_found, query, quorum};
 use crate::common::client::{Client, NoResponse};
+use crate::common::duration::seconds;
 use crate::common::output::{counted, print_line, print_progress, print_success, to_json};
 
 /// The largest value that a node can be configured to accept.
@@ -41,8 +42,9 @@ pub struct PutArgs {
     /// Add a metadata field (can be repeated).
     #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
     meta: Vec<(String, String)>,
-    /// Expire the value after this many seconds; 0 means no expiry. Defaults to the bucket's setting.
-    #[arg(long, value_name = "SECONDS")]
+    /// Expire the value after this time, such as 90 (seconds) or 1h; 0 means no expiry. Defaults to the
+    /// bucket's setting.
+    #[arg(long, value_name = "TIME", value_parser = seconds::<u32>)]
     ttl: Option<u32>,
     /// Write without reading the key first. If the bucket allows siblings, an existing value is kept as a
     /// sibling.

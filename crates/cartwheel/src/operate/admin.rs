@@ -45,6 +45,9 @@ enum Command {
 }
 
 pub fn run(Args { command, access }: Args) -> CommandResult {
+    if let Command::Status | Command::Cluster(cluster::Command::Leave { name: None }) = command {
+        access.require_one_node()?;
+    }
     let client = access.client()?;
     Ok(client::run_command(async {
         match command {

@@ -17,7 +17,7 @@ use cartwheel_node::{
 };
 
 use crate::common::client::Client;
-use crate::common::output::{CommandResult, print_line, print_result, quoted};
+use crate::common::output::{CommandResult, counted, print_line, print_result, quoted};
 use crate::common::survey::survey;
 use crate::common::{access, client};
 
@@ -168,6 +168,14 @@ pub fn run(args: Args) -> CommandResult {
     if let Command::Set { share: Share { weight: None, zone: None }, .. } = args.command {
         return Err("cluster set: nothing to set; specify --weight, --zone or both".into());
     }
+    if let Command::Ready
+    | Command::Scrub
+    | Command::Compact
+    | Command::Backup { all: false, .. }
+    | Command::OkToStop(ok_to_stop::Args { name: None, .. }) = args.command
+    {
+        args.access.require_one_node()?;
+    }
     let client = match &args.command {
         Command::Ready => args.access.client_without_user()?,
         _ => args.access.client()?,
@@ -193,8 +201,9 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
             let copied: BackupReport = client.post("/cartwheel/backup", &BackupRequest { name }).await?;
             drop(bar);
             return print_result(json, &copied, |BackupReport { path, records, bytes }| {
+                let keys = counted(*records as usize, "key");
                 format!(
-                    "copied {records} keys, {bytes} bytes, to {path} on the node's machine; deleted keys count too"
+                    "copied {keys}, {bytes} bytes, to {path} on the node's machine; deleted keys count too"
                 )
             });
         }

@@ -10,6 +10,7 @@ use http::Method;
 use serde::Serialize;
 
 use crate::common::client::Client;
+use crate::common::duration::seconds;
 use crate::common::output::{counted, print_progress, print_result};
 use crate::common::survey::{NodeSurvey, Survey, survey};
 
@@ -25,13 +26,13 @@ struct Verdict {
 #[derive(clap::Args)]
 pub struct Args {
     /// Name of the member to stop. Defaults to the node that receives the command.
-    name: Option<String>,
+    pub name: Option<String>,
     /// Wait until the member can be stopped.
     #[arg(long)]
     wait: bool,
     /// Give up with exit status 1 once other members have been down for this long, as when the whole cluster
-    /// is shutting down.
-    #[arg(long, value_name = "SECONDS", requires = "wait")]
+    /// is shutting down. For example, 90 (seconds) or 5m.
+    #[arg(long, value_name = "TIME", value_parser = seconds::<u64>, requires = "wait")]
     give_up_after: Option<u64>,
     /// Allow keys with fewer than three primary replicas (homes) to lose their quorum or their last copy.
     #[arg(long)]
