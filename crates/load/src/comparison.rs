@@ -3,7 +3,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::bench::{Bench, Burst};
-use crate::report::Report;
+use crate::report::{Report, counted};
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Comparison {
@@ -66,7 +66,11 @@ impl Ratio {
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "A\n{}\n\nB\n{}\n", self.a, self.b)?;
-        write!(f, "A / B             median    lowest   highest   of {} rounds", self.rounds)?;
+        write!(
+            f,
+            "A / B             median    lowest   highest   of {}",
+            counted(self.rounds as u64, "round")
+        )?;
         self.ratios.iter().try_for_each(|Ratio { of, median, lowest, highest }| {
             write!(f, "\n{of:13} {median:>10.3} {lowest:>9.3} {highest:>9.3}")
         })

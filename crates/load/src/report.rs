@@ -158,22 +158,25 @@ impl Latency {
     }
 }
 
+pub(crate) fn counted(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { clients, pipeline, records, keys, value_bytes, .. } = self;
         writeln!(f, "cluster       {}, bucket {}", self.target, self.bucket)?;
-        writeln!(f, "workload      {}; {records} records, {keys}, of {value_bytes} bytes", self.workload)?;
+        let records = counted(*records, "record");
+        writeln!(f, "workload      {}; {records}, {keys}, of {value_bytes} bytes", self.workload)?;
         let pace =
             self.rate.map_or("closed loop".to_owned(), |rate| format!("open loop at {rate} operations/s"));
         writeln!(f, "clients       {clients}, each with up to {pipeline} in flight; {pace}")?;
         if let Some(load) = &self.load {
-            writeln!(f, "load          {} records in {:.1} s", load.records, load.seconds)?;
+            writeln!(f, "load          {} in {:.1} s", counted(load.records, "record"), load.seconds)?;
         }
         let Self { operations, seconds, operations_per_second, .. } = self;
-        writeln!(
-            f,
-            "run           {operations} operations in {seconds:.1} s, {operations_per_second:.0}/s\n"
-        )?;
+        let operations = counted(*operations, "operation");
+        writeln!(f, "run           {operations} in {seconds:.1} s, {operations_per_second:.0}/s\n")?;
         self.write_latencies(f)?;
         self.write_cpu(f)?;
         self.write_problems(f)
@@ -221,12 +224,17 @@ impl Report {
             write!(f, "\ngenerator     busy for {:.0} % of the time: {advice}", busy * 100.0)?;
         }
         if self.missing > 0 {
-            write!(f, "\nmissing       {} reads found nothing", self.missing)?;
+            write!(f, "\nmissing       {} found nothing", counted(self.missing, "read"))?;
         }
         if self.siblings > 0 {
-            write!(f, "\nsiblings      {} responses had more than one version", self.siblings)?;
+            write!(f, "\nsiblings      {} had more than one version", counted(self.siblings, "response"))?;
         }
-        write!(f, "\nfailed        {} operations ({:.3} %)", self.failed, self.failed_share() * 100.0)?;
+        write!(
+            f,
+            "\nfailed        {} ({:.3} %)",
+            counted(self.failed, "operation"),
+            self.failed_share() * 100.0
+        )?;
         self.errors.iter().try_for_each(|(why, times)| write!(f, "\n{times:>13} {why}"))
     }
 }

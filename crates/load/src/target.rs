@@ -11,7 +11,8 @@ pub enum Protocol {
     Custom(SessionFactory),
 }
 
-/// The nodes of a cluster. The text form is `pb://HOST:PORT,HOST:PORT` or `http://HOST:PORT`.
+/// The nodes of a cluster. The text form is `pb://HOST:PORT,HOST:PORT` or `http://HOST:PORT`. The default
+/// scheme is `http`.
 #[derive(Clone, Debug)]
 pub struct Target {
     pub protocol: Protocol,
@@ -41,18 +42,30 @@ impl FromStr for Target {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (protocol, nodes) = match text.split_once("://") {
-            Some(("pb", nodes)) => (Protocol::Pb, nodes),
-            Some(("http", nodes)) => (Protocol::Http, nodes),
+        let first = text.split(',').next().unwrap_or_default();
+        let (scheme, protocol) = match first.split_once("://") {
+            Some(("pb", _)) => ("pb://", Protocol::Pb),
+            Some(("http", _)) | None => ("http://", Protocol::Http),
             _ => return Err(format!("{text:?} must start with pb:// or http://")),
         };
+        let nodes: Vec<_> = text
+            .split(',')
+            .map(|node| node.trim().trim_start_matches(scheme).trim_end_matches('/'))
+            .collect();
+        if nodes.iter().any(|node| node.contains("://")) {
+            return Err(format!("{text:?} mixes protocols; use the same one for all nodes"));
+        }
         let address = |node: &str| {
             let mut resolved =
                 node.to_socket_addrs().map_err(|error| format!("{node:?} is not HOST:PORT: {error}"))?;
             resolved.next().ok_or_else(|| format!("{node:?} has no address"))
         };
-        let addresses = nodes.trim_end_matches('/').split(',').map(address).collect::<Result<_, _>>()?;
-        Ok(Self { protocol, addresses, text: text.to_owned() })
+        let addresses = nodes.iter().copied().map(address).collect::<Result<_, _>>()?;
+        Ok(Self {
+            protocol,
+            addresses,
+            text: if text.starts_with(scheme) { text.to_owned() } else { format!("{scheme}{text}") },
+        })
     }
 }
 
@@ -83,7 +96,7 @@ mod tests {
     fn invalid_targets_are_refused() {
         for bad in [
             "",
-            "127.0.0.1:8087",
+            "127.0.0.1:1,pb://127.0.0.1:2",
             "https://127.0.0.1:1",
             "pb://",
             "pb://127.0.0.1",

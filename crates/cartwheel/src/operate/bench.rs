@@ -5,14 +5,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use cartwheel_load::{Event, Figure, Loop, Plan, Popularity, Sizes, Target, Workload};
+use cartwheel_load::{Error, Event, Figure, Loop, Plan, Popularity, Sizes, Target, Workload};
 use clap::value_parser;
 use humantime::parse_duration;
-use indicatif::{ProgressBar, ProgressDrawTarget};
+use indicatif::ProgressBar;
 
+use crate::common::access::{NODE_DEFAULT, NODE_VARIABLE};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
-use crate::common::output::{CommandResult, print_line, print_progress, report_failure, to_json};
+use crate::common::output::{
+    CommandResult, print_line, print_progress, progress_bar, report_failure, to_json,
+};
 
 const ABOUT: &str = "\
 Works with both Cartwheel and Riak. List all nodes of the cluster: CPU time is also measured for those on this machine. Records are
@@ -21,7 +24,7 @@ measured from the scheduled time, so requests that fall due while a node is paus
 
 Examples:
   cartwheel bench pb://127.0.0.1:8087,127.0.0.1:8097,127.0.0.1:8107
-  cartwheel bench http://127.0.0.1:8098 --workload b --rate 2000 --duration 1m --svg bench.svg
+  cartwheel bench http://127.0.0.1:8098 --workload b --rate 2000 --duration 1m --plot bench.svg
   cartwheel bench --compare pb://127.0.0.1:8087 http://127.0.0.1:8098 --workload read=90,insert=10
 
 Exit status: 0 if the requests succeeded, 1 if more failed than --allow-failed permits, 2 on bad input or if no node responds.";
@@ -29,9 +32,12 @@ Exit status: 0 if the requests succeeded, 1 if more failed than --allow-failed p
 #[derive(clap::Args)]
 #[command(after_help = ABOUT)]
 pub struct Args {
-    /// Nodes to benchmark, as pb://HOST:PORT,HOST:PORT,... or http://HOST:PORT,...
-    #[arg(required_unless_present = "compare")]
+    /// Nodes to benchmark, as pb://HOST:PORT,HOST:PORT,... or HOST:PORT,... for HTTP. Defaults to
+    /// CARTWHEEL_NODE, or to port 8098 of this machine.
     target: Option<Target>,
+    /// The same as TARGET (can be repeated).
+    #[arg(long, value_name = "URL", conflicts_with_all = ["target", "compare"])]
+    node: Vec<String>,
     /// Benchmark two clusters, or one cluster over two protocols, in alternating bursts and print the ratios.
     #[arg(long, num_args = 2, value_names = ["A", "B"], conflicts_with = "target")]
     compare: Vec<Target>,
@@ -46,7 +52,7 @@ pub struct Args {
     #[arg(long, value_parser = url_safe_name)]
     bucket: Option<String>,
     /// Bucket type for the records.
-    #[arg(long, value_parser = url_safe_name)]
+    #[arg(long = "type", short = 't', alias = "bucket-type", value_name = "TYPE", value_parser = url_safe_name)]
     bucket_type: Option<String>,
     /// Skip the load phase and use the records that an earlier run left in --bucket.
     #[arg(long, requires = "bucket")]
@@ -65,8 +71,8 @@ pub struct Args {
     #[arg(long)]
     json: bool,
     /// Plot the latencies and the results over time to this SVG file, overwriting it if it exists.
-    #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
+    #[arg(long, alias = "svg", value_name = "FILE")]
+    plot: Option<PathBuf>,
 }
 
 #[derive(clap::Args)]
@@ -128,7 +134,7 @@ struct Outcome {
 pub fn run(args: &Args) -> CommandResult {
     let Outcome { text, figure, failed_share } = measure(args)?;
     print_line(&text);
-    if let Some(file) = &args.svg {
+    if let Some(file) = &args.plot {
         crate::common::files::write(file, &figure.to_string())?;
     }
     let percent = failed_share * 100.0;
@@ -142,28 +148,39 @@ pub fn run(args: &Args) -> CommandResult {
 
 fn measure(args: &Args) -> Result<Outcome, String> {
     let plan = plan(args)?;
-    args.svg.as_deref().map_or(Ok(()), check_writable)?;
+    args.plot.as_deref().map_or(Ok(()), check_writable)?;
     warn_if_slow();
-    let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
+    let bar = progress_bar(None, "{msg}");
     let last_tenth = Cell::new(0);
     let watch = |event| show_event(&bar, &last_tenth, event);
-    let results = match (&args.target, &args.compare[..]) {
-        (_, [a, b]) => {
+    let results = match &args.compare[..] {
+        [a, b] => {
             cartwheel_load::compare([a, b], &plan, args.rounds, &watch).map(|(comparison, figure)| Outcome {
                 text: if args.json { to_json(&comparison) } else { comparison.to_string() },
                 figure,
                 failed_share: comparison.a.failed_share().max(comparison.b.failed_share()),
             })
         }
-        (Some(target), _) => cartwheel_load::run(target, &plan, &watch).map(|(report, figure)| Outcome {
+        _ => cartwheel_load::run(&target(args)?, &plan, &watch).map(|(report, figure)| Outcome {
             text: if args.json { to_json(&report) } else { report.to_string() },
             figure,
             failed_share: report.failed_share(),
         }),
-        (None, _) => return Err("no target specified".to_owned()),
     };
     bar.finish_and_clear();
-    results.map_err(|error| error.to_string())
+    results.map_err(|error| match error {
+        Error::NoNodeAnswers(_) => format!("{error}; `cartwheel dev` starts a local cluster"),
+        _ => error.to_string(),
+    })
+}
+
+fn target(args: &Args) -> Result<Target, String> {
+    match (&args.target, &args.node[..]) {
+        (Some(target), _) => Ok(target.clone()),
+        // If clap read the variable, it would conflict with TARGET.
+        (None, []) => std::env::var(NODE_VARIABLE).as_deref().unwrap_or(NODE_DEFAULT).parse(),
+        (None, nodes) => nodes.join(",").parse(),
+    }
 }
 
 fn plan(args: &Args) -> Result<Plan, String> {
@@ -208,6 +225,7 @@ fn show_event(bar: &ProgressBar, last_tenth: &Cell<u32>, event: Event) {
 
 /// Validates an output path before the run, so that a typo does not lose the results.
 fn check_writable(file: &Path) -> Result<(), String> {
+    files::check_format(file, "svg")?;
     if files::directory(file).is_dir() && !file.is_dir() {
         return Ok(());
     }

@@ -79,8 +79,10 @@ fn bad_input_is_refused_before_the_run() {
     drop(listener);
     let nowhere = Path::new("/no/such/directory/bench.svg").display().to_string();
     for (args, why) in [
-        (&[][..], "TARGET"),
-        (&["127.0.0.1:1"], "must start with pb:// or http://"),
+        (&["ftp://127.0.0.1:1"][..], "must start with pb:// or http://"),
+        (&["--node", unreachable.trim_start_matches("pb://"), "--type", "t"], "`cartwheel dev`"),
+        (&["--node", &unreachable, "--node", &unreachable, "--bucket-type", "t"], "no node responds"),
+        (&[&unreachable, "--plot", "x.png"], "writes .svg, not .png"),
         (&[&unreachable], "no node responds"),
         (&[&unreachable, "--svg", &nowhere], "cannot write a file at this path"),
         (&[&unreachable, "--workload", "g"], "unknown workload \"g\""),
