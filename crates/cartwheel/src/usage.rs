@@ -3,15 +3,57 @@
 use std::error::Error as _;
 use std::num::{IntErrorKind, ParseIntError};
 
+use clap::CommandFactory;
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 
+use crate::common::output::quoted;
+
 /// Adds a tip to `error`, unless the best advice is to read the help.
 pub fn with_tip(mut error: Error) -> Error {
-    if let Some(tip) = tip(&error) {
+    let tip = match intended_command(&error) {
+        Some(command) => {
+            error.remove(ContextKind::SuggestedSubcommand);
+            Some(format!("try `cartwheel {command}`"))
+        }
+        None => tip(&error).map(str::to_owned),
+    };
+    if let Some(tip) = tip {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![StyledStr::from(tip)]));
     }
     error
+}
+
+/// Guesses what was meant by an unknown subcommand.
+fn intended_command(error: &Error) -> Option<String> {
+    let (ErrorKind::InvalidSubcommand, ContextValue::String(word)) =
+        (error.kind(), error.get(ContextKind::InvalidSubcommand)?)
+    else {
+        return None;
+    };
+    let parent = std::env::args_os().nth(1)?;
+    let is_file = word.contains(['.', '/']);
+    let is_argument = is_file || word.contains('-') || error.get(ContextKind::SuggestedSubcommand).is_none();
+    match parent.to_str()? {
+        "sim" if is_argument => Some(format!("sim run {}", quoted(word))),
+        "config" if is_file => Some(format!("config check {}", quoted(word))),
+        "backup" if is_file => Some(format!("backup verify {}", quoted(word))),
+        // The word is not repeated, because `list` is more likely a guessed command than a name.
+        "backup" if is_argument => Some("cluster backup NAME --all".to_owned()),
+        "version" => Some("--version".to_owned()),
+        "run" => Some("sim run SCENARIO".to_owned()),
+        "set" => Some("put BUCKET KEY VALUE".to_owned()),
+        "start" => Some("dev".to_owned()),
+        first if first == word => {
+            let root = crate::Cli::command();
+            let has_it = |group: &&str| {
+                root.find_subcommand(group).and_then(|group| group.find_subcommand(word)).is_some()
+            };
+            let group = ["sim", "cluster", "config", "admin", "backup"].into_iter().find(has_it)?;
+            Some(format!("{group} {word}"))
+        }
+        _ => None,
+    }
 }
 
 fn tip(error: &Error) -> Option<&'static str> {

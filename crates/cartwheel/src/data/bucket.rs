@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 
 use bytes::Bytes;
-use cartwheel_node::data::{BucketSize, PageRequest, UserBytes};
+use cartwheel_node::data::{BucketSize, PageRequest, PropsLine, UserBytes};
 use http::Method;
 use indicatif::{HumanBytes, ProgressBar};
 use serde_json::json;
@@ -130,6 +130,9 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             let bucket_type = names.find_type(client).await.unwrap_or_else(UserBytes::default_type);
             let pages = Pages::new(client, "buckets", PageRequest::first(bucket_type, None));
             list(pages, if json { ListForm::Json } else { ListForm::Lines }).await?;
+            if names.bucket_type.is_none() {
+                mention_other_types(client).await;
+            }
             return Ok(ExitCode::SUCCESS);
         }
         Command::Size(target) => {
@@ -176,6 +179,17 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
         report["warnings"] = json!(warnings);
     }
     print_success(&if json { to_json(&report) } else { text })
+}
+
+async fn mention_other_types(client: &Client) {
+    // A user who may list buckets is not always allowed to see the types.
+    let props: Vec<PropsLine> = client.get("/cartwheel/props").await.unwrap_or_default();
+    let active = props.iter().filter(|line| line.active == Some(true));
+    let types: Vec<_> = active.map(|line| line.bucket_type.to_string()).collect();
+    if !types.is_empty() {
+        let types = types.join(", ");
+        print_progress(&format!("cartwheel: buckets of other types ({types}) are left out; add --type TYPE"));
+    }
 }
 
 /// Deletes the keys first and the properties last, because the properties determine where the keys are

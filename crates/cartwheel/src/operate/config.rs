@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use cartwheel_node::Settings;
 
-use super::serve::environment;
-use crate::common::output::{CommandResult, print_line, print_success, report_bad_input};
+use super::serve::{ConfigPath, environment};
+use crate::common::output::{CommandResult, counted, print_line, print_success, report_bad_input};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -18,23 +18,23 @@ pub enum Command {
     /// Exit status: 0 if all files are valid, 2 otherwise.
     Check {
         /// Configuration files (TOML).
-        #[arg(required = true)]
+        #[arg(required_unless_present = "config")]
         files: Vec<PathBuf>,
+        /// The same as FILES.
+        #[arg(long, value_name = "FILE")]
+        config: Vec<PathBuf>,
     },
     /// Print the effective settings, including environment overrides and defaults.
-    Show {
-        /// Configuration file (TOML).
-        file: PathBuf,
-    },
+    Show(ConfigPath),
     /// Print an example file that documents every setting and its default.
     Example,
 }
 
 pub fn run(command: &Command) -> CommandResult {
     match command {
-        Command::Check { files } => {
+        Command::Check { files, config } => {
             let mut status = ExitCode::SUCCESS;
-            for file in files {
+            for file in files.iter().chain(config) {
                 match check(file) {
                     Ok(good) => print_line(&good),
                     Err(error) => status = report_bad_input(&error),
@@ -42,8 +42,8 @@ pub fn run(command: &Command) -> CommandResult {
             }
             Ok(status)
         }
-        Command::Show { file } => {
-            let settings = Settings::load_with(file, environment())?;
+        Command::Show(config) => {
+            let settings = Settings::load_with(config.path(), environment())?;
             print_success(&toml::to_string(&settings.with_defaults())?.trim_end())
         }
         Command::Example => print_success(&example().trim_end()),
@@ -57,11 +57,9 @@ fn check(path: &Path) -> Result<String, String> {
     let file = settings.file;
     let node = &file.node;
     let cluster = &file.cluster;
-    let founders = file.members.len();
+    let founders = counted(file.members.len(), "founding member");
     let role = if file.is_founder() { "a founding member" } else { "a joining node" };
-    Ok(format!(
-        "{path}: good; node {node}, {role} of cluster {cluster}, which has {founders} founding members"
-    ))
+    Ok(format!("{path}: good; node {node}, {role} of cluster {cluster}, which has {founders}"))
 }
 
 /// Returns the example file from the documentation.

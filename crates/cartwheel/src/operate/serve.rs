@@ -1,6 +1,6 @@
 //! `cartwheel serve` runs one node.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
 
@@ -20,18 +20,33 @@ use crate::common::signals::{ignore_hangups, input_closed, stop_signal, survive_
                   the node does not exit: it logs the error and retries."
 )]
 pub struct Args {
-    /// The node's configuration file (TOML).
-    #[arg(long)]
-    config: PathBuf,
+    #[command(flatten)]
+    config: ConfigPath,
     /// Stop the node, as on SIGTERM, when standard input is closed. `cartwheel dev` holds the other end of
     /// the pipe, so that its nodes stop even if it crashes.
     #[arg(long, hide = true)]
     stop_with_input: bool,
 }
 
+#[derive(clap::Args)]
+#[group(required = true, multiple = false)]
+pub struct ConfigPath {
+    /// The node's configuration file (TOML).
+    file: Option<PathBuf>,
+    /// The same as FILE.
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+impl ConfigPath {
+    pub fn path(&self) -> &Path {
+        self.file.as_deref().or(self.config.as_deref()).expect("clap requires one of them")
+    }
+}
+
 pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
     crate::common::files::keep_new_files_private();
-    let mut settings = Settings::load_with(&config, environment())?;
+    let mut settings = Settings::load_with(config.path(), environment())?;
     settings.commit = cartwheel_sim::COMMIT;
     let _log = start_log(settings.file.log);
     if let Some(warning) = crate::common::build::slowness() {

@@ -5,6 +5,7 @@ mod empty_folder;
 mod failed_writes;
 mod fuzz;
 mod reports;
+mod spellings;
 mod sweep;
 mod unoptimized;
 

@@ -10,7 +10,7 @@ use cartwheel_riak::content::Pair;
 use cartwheel_riak::pb::message::RpbPutResp;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Node, cartwheel, wait_until};
+use crate::cluster::{Cluster, Node, cartwheel, free_address, wait_until};
 use crate::http::{self, send};
 use crate::pb;
 
@@ -293,4 +293,65 @@ fn a_delete_sends_the_context_of_its_own_read() {
     );
     let last = heads.try_iter().last().expect("a request");
     assert!(last.starts_with("DELETE") && last.contains("x-riak-vclock: seen"), "{last}");
+}
+
+#[test]
+fn a_command_skips_a_dead_node_unless_it_is_about_one_node() {
+    let mut cluster = Cluster::of_three();
+    let both = format!("--node={},{}", cluster.http(0), cluster.http(1));
+    cluster.nodes[0].kill();
+    let dead = &cluster.nodes[0];
+    assert!(run(dead, &["get", "carts", "alice"], 1).1.contains("`cartwheel dev`"));
+    let (_, note) = run(dead, &["put", "carts", "alice", "milk", "--ttl=1h", &both], 0);
+    assert!(note.contains(&format!("trying http://{}", cluster.http(1))), "{note}");
+    assert_eq!(run(dead, &["get", "carts", "alice", &both], 0).0, "milk");
+    for words in
+        ["cluster ready", "cluster scrub", "cluster backup b", "cluster ok-to-stop", "admin cluster leave"]
+    {
+        let words: Vec<_> = words.split(' ').chain([&both[..]]).collect();
+        assert!(run(dead, &words, 2).1.contains("about one node"));
+    }
+}
+
+#[test]
+fn an_unanswered_write_is_not_sent_to_the_next_node() {
+    let [first, second] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let nodes = [&first, &second].map(|node| format!("--node={}", node.local_addr().expect("an address")));
+    std::thread::spawn(move || {
+        for mut stream in first.incoming().flatten() {
+            let head: Vec<_> = BufReader::new(&stream)
+                .lines()
+                .map_while(Result::ok)
+                .take_while(|line| !line.is_empty())
+                .collect();
+            if !head[0].starts_with("PUT") {
+                stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").expect("sent");
+            }
+        }
+    });
+    let output =
+        cartwheel().args(["put", "b", "k", "v", "--blind"]).args(nodes).output().expect("the binary");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("may still take effect"), "{output:?}");
+    second.set_nonblocking(true).expect("set");
+    assert!(second.accept().is_err());
+}
+
+#[test]
+fn commands_say_what_they_replace_refuse_or_leave_out() {
+    let pb = free_address().to_string();
+    let cluster =
+        Cluster::of_three_each(|index| if index == 0 { format!("pb = {pb:?}") } else { String::new() });
+    let node = &cluster.nodes[0];
+    assert!(run(node, &["get", "b", "k", "--node", &pb], 1).1.contains("protocol buffers port"));
+    create_type(&cluster, "carts", &json!({}));
+    assert!(run(node, &["bucket", "list"], 0).1.contains("(carts) are left out"));
+    assert!(run(node, &["cluster", "leave", "n3"], 0).0.contains("`cartwheel cluster clear`"));
+
+    let path = |name: &str| node.dir().join(name).display().to_string();
+    assert!(!run(node, &["export", &path("x.jsonl")], 0).1.contains("replaced"));
+    assert!(run(node, &["export", &path("x.jsonl"), "--force"], 0).1.contains("replaced the existing"));
+    assert!(run(node, &["export", &path("x.jsonl.gz")], 2).1.contains("| gzip"));
+    run(node, &["cert", "authority", &path("ca")], 0);
+    let ca = path("ca/ca.pem");
+    assert!(run(node, &["export", &ca, "--ca", &ca], 2).1.contains("that this command reads"));
 }

@@ -14,7 +14,7 @@ use rcgen::{
 };
 
 use super::verify::Verifier;
-use crate::common::output::print_progress;
+use crate::common::output::{counted, print_progress};
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 /// Certificates are backdated by this much, because other machines' clocks may be behind.
@@ -87,7 +87,8 @@ impl Authority {
         if outlives_authority {
             let at = humantime::format_rfc3339_seconds(self.verifier.expires);
             print_progress(&format!(
-                "warning: the certificate for {name:?} expires with its authority at {at}, instead of in {days} days"
+                "warning: the certificate for {name:?} expires with its authority at {at}, instead of in {}",
+                counted(days as usize, "day")
             ));
         }
         Ok(files)

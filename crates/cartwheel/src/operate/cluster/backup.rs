@@ -7,7 +7,7 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_progress, report_failure, spinner, to_json};
+use crate::common::output::{counted, print_line, print_progress, report_failure, spinner, to_json};
 use crate::common::survey::{NodeSurvey, members};
 
 #[derive(Serialize)]
@@ -50,9 +50,8 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
     all.sort_by(|a, b| a.node.cmp(&b.node));
     let line = |NodeBackup { node, backup, error, kept }: &NodeBackup| match backup {
         Some(BackupReport { path, records, bytes }) => {
-            format!(
-                "{node}: copied {records} keys, {bytes} bytes, to {path} on its machine; deleted keys count too"
-            )
+            let keys = counted(*records as usize, "key");
+            format!("{node}: copied {keys}, {bytes} bytes, to {path} on its machine; deleted keys count too")
         }
         None if *kept => format!("{node}: kept its existing backup {name}"),
         None => format!("{node}: failed: {}", error.as_deref().unwrap_or_default()),

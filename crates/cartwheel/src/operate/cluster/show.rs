@@ -5,7 +5,7 @@ use cartwheel_node::{
 
 use super::space;
 use super::status::{ClusterStatus, address_cell};
-use crate::common::output::quoted;
+use crate::common::output::{counted, quoted};
 use crate::common::survey::{NodeSurvey, Survey};
 use crate::common::table::Table;
 
@@ -109,9 +109,9 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
     }
     lines.push(balance.to_string());
     lines.push(format!(
-        "{} partitions change their owner; {} copies of partitions are fetched by new homes",
-        plan.moves.len(),
-        plan.copies
+        "{} will change owner; new homes will fetch {}",
+        counted(plan.moves.len(), "partition"),
+        counted(plan.copies, "partition replica")
     ));
     lines.extend(space::of_plan(&plan.space));
     if plan.restarts {
@@ -124,10 +124,8 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
         )
     }));
     if plan.abandoned > 0 {
-        let count = plan.abandoned;
-        lines.push(format!(
-            "warning: every home of {count} partitions is declared dead, so their data can be lost"
-        ));
+        let partitions = counted(plan.abandoned, "partition");
+        lines.push(format!("warning: every home of {partitions} is declared dead, so data can be lost"));
     }
     lines.extend(plan.n.map(|n| format!("n is raised to {n}, and cannot be lowered again")));
     lines.push(format!("plan {}", plan.plan));
@@ -141,7 +139,11 @@ pub fn admin_response(response: &AdminAnswer, alive_but_removed: &[String]) -> S
         (Some(planned), _) => {
             format!("{}\ncommit it: cartwheel cluster commit", plan(planned, alive_but_removed))
         }
-        (None, Some(problem)) => format!("{staged}\nthese changes cannot be committed: {}", problem.message),
+        (None, Some(problem)) => format!(
+            "{staged}\nthese changes cannot be committed: {}\n\
+             they stay staged: stage further changes, or discard them with `cartwheel cluster clear`",
+            problem.message
+        ),
         (None, None) if response.staged.is_empty() && response.staged_n.is_none() => {
             "no changes are staged".to_owned()
         }
