@@ -6,6 +6,7 @@ mod failed_writes;
 mod first_steps;
 mod fuzz;
 mod reports;
+mod spellings;
 mod sweep;
 mod unoptimized;
 
