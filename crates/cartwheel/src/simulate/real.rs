@@ -154,8 +154,10 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     let transcript = report.transcript.take();
     if args.compare {
         print_report(&Comparison::new(report, scenario.run(seed)), args.json);
+    } else if args.json {
+        print_report(&report, true);
     } else {
-        print_report(&report, args.json);
+        super::rows::print_rows(report.to_string().lines().map(str::to_owned));
     }
     if let Some((table, path)) = rows.take()?.zip(args.operations.as_ref()) {
         let count = table.rows;

@@ -14,7 +14,7 @@ use crate::common::files;
 use crate::common::output::{print_progress, progress_bar};
 
 pub fn load(path: &Path) -> Result<Scenario, String> {
-    files::protect_requests(path);
+    files::protect_input(path, "the scenario");
     let scenario = cartwheel_scenarios::load(path)?;
     warn_of_other_build(&scenario);
     RequestFiles::in_folder(files::directory(path)).attach(scenario)

@@ -78,7 +78,7 @@ impl Settings {
         if self.set.is_empty() {
             return scenario::load(path);
         }
-        files::protect_requests(path);
+        files::protect_input(path, "the scenario");
         RequestFiles::in_folder(files::directory(path)).attach(self.parse(path, &scenario::read(path)?)?)
     }
 

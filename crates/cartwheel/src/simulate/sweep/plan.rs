@@ -184,7 +184,7 @@ struct File<'a> {
 impl<'a> File<'a> {
     fn read(path: &'a Path) -> Result<Self, String> {
         let text = scenario::read(path)?.into_owned();
-        crate::common::files::protect_requests(path);
+        crate::common::files::protect_input(path, "the scenario");
         scenario::parse(path, &text).iter().for_each(scenario::warn_of_other_build);
         Ok(Self { path, text, requests: RequestFiles::in_folder(directory(path)) })
     }
