@@ -83,7 +83,11 @@ impl Explorer {
             window: &format!("{}, seed {}", report.scenario, report.seed),
             head: &PageHead::of_run(scenario, report),
             cause: Cause::of_recording(report, &recording).filter(|_| !scenario.has_leader()).as_ref(),
-            explorer: Some(json!({ "faults": faults, "outcome": outcome(report, &[]) })),
+            explorer: Some(json!({
+                "faults": faults,
+                "outcome": outcome(report, &[]),
+                "controls": changes::controls(scenario),
+            })),
             recording: &recording,
         })
     }
@@ -186,8 +190,9 @@ fn check_size(report: &Report) -> Result<(), Error> {
 
 /// Returns the results that the page shows side by side.
 fn outcome(report: &Report, lines: &[String]) -> Value {
-    let broken: Vec<String> =
-        report.judgement.convictions().map(|(guarantee, _)| guarantee.to_string()).collect();
+    let guarantees = report.judgement.convictions().map(|(guarantee, _)| guarantee.to_string());
+    let oracles = report.oracles.iter().filter(|(_, ruling)| ruling.violations() > 0);
+    let broken: Vec<String> = guarantees.chain(oracles.map(|(name, _)| name.clone())).collect();
     let rows = [
         ("writes lost", format!("{} of {}", report.lost_writes, report.acked_writes)),
         ("broken", if broken.is_empty() { "none".into() } else { broken.join(" ") }),

@@ -163,14 +163,15 @@ fn empty_page() -> String {
     page::with_payload("Cartwheel playground", &json!({ "playground": { "pinned": null } }), SIMULATOR)
 }
 
-/// Returns the built-in scenarios and the names of the planted bugs.
+/// Returns the built-in scenarios, the names of those in the menu, and the names of the planted bugs.
 fn catalog() -> String {
     let scenarios = cartwheel_scenarios::BUILT_IN
         .iter()
         .map(|scenario| json!({ "name": scenario.name, "folder": scenario.folder, "text": scenario.text }));
     let flaws =
         PlantedBug::shown().map(PlantedBug::name).chain(Flaw::NOT_SHOWN.iter().map(|flaw| flaw.name()));
-    json!({ "scenarios": Vec::from_iter(scenarios), "flaws": Vec::from_iter(flaws), "build": cartwheel_sim::BUILD }).to_string()
+    let menu = Vec::from_iter(cartwheel_scenarios::for_users().iter().map(|scenario| scenario.name));
+    json!({ "scenarios": Vec::from_iter(scenarios), "menu": menu, "flaws": Vec::from_iter(flaws), "build": cartwheel_sim::BUILD }).to_string()
 }
 
 /// Returns a copy of `playground` that replays `setup`, and expects `digest`. Returns `None` if `playground`

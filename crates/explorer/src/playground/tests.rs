@@ -86,3 +86,31 @@ fn a_pinned_scenario_stays_text_and_can_be_replaced() {
     assert_eq!(pin(&page, &setup(BUG), "2"), pin(&empty_page(), &setup(BUG), "2"));
     assert_eq!(pin("<html></html>", &hostile, "1"), None);
 }
+
+#[test]
+fn the_outcome_names_broken_oracles() {
+    let lesson = cartwheel_scenarios::text("lesson-merkle").unwrap().replace("nodes = 3", "nodes = 3\nw = 1");
+    let wipe = "[[fault]]\nwipe_disk = { at = \"1400ms\", lasts = \"1s\", node = 1 }";
+    let setup = Setup { text: lesson.replace("side = [3]", "side = [1]") + wipe, ..Setup::default() };
+    let outcome = &ask(&mut Playground::default(), "outcome", &setup, &json!({}))["ok"];
+    assert_eq!(outcome["rows"][1], json!(["broken", "NoLostAck"]));
+}
+
+#[test]
+fn a_request_does_not_replace_a_random_workload() {
+    let lesson = cartwheel_scenarios::text("lesson-merkle").unwrap();
+    let setup = Setup { text: lesson.split("[[visit]]").next().unwrap().into(), ..Setup::default() };
+    let get = json!({ "changes": [{ "kind": "get", "node": 1, "key": 0, "at_us": 0 }] });
+    assert_eq!(
+        ask(&mut Playground::default(), "outcome", &setup, &get)["error"],
+        "There is no such request."
+    );
+}
+
+#[test]
+fn a_clock_does_not_cover_a_write_that_its_client_has_not_seen() {
+    let lesson = cartwheel_scenarios::text("lesson-versions").unwrap();
+    let setup = Setup { text: lesson.replace("\"add\"\nread", "\"add_blindly\"\nwrite"), ..Setup::default() };
+    let answer = ask(&mut Playground::default(), "events", &setup, &json!({}));
+    assert!(answer["ok"]["events"]["texts"].as_array().unwrap().contains(&json!("n1:1+(n1:2)")));
+}
