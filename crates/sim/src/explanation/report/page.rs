@@ -1,6 +1,7 @@
 //! The report as a single HTML page with all data and scripts embedded. It needs no network access and no
 //! build step.
 
+mod clocks;
 mod data;
 mod head;
 
@@ -50,6 +51,7 @@ const MODULES: &[&str] = &[
     include_str!("page/ring_story.js"),
     include_str!("page/ring_picture.js"),
     include_str!("page/ring_player.js"),
+    include_str!("page/ring_controls.js"),
     include_str!("page/input.js"),
     include_str!("page/editor.js"),
     include_str!("page/playground.js"),

@@ -134,6 +134,11 @@ impl State {
         self.siblings.is_same_set(&other.siblings)
     }
 
+    /// Returns the versions in the order of [`Self::names`], including those without a known write.
+    pub fn all_versions(&self) -> &[Version] {
+        self.siblings.versions()
+    }
+
     pub fn dots(&self) -> Vec<Dot> {
         self.siblings.versions().iter().map(|version| version.dot).collect()
     }

@@ -1,6 +1,7 @@
 //! The events in the format that `run.js` reads. A run can have 200,000 events, so they are stored in columns
 //! that compress well: strings are indexes into tables, and times are deltas in microseconds.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::hash::Hash;
 
@@ -10,6 +11,7 @@ use cartwheel_core::ring::Ring;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use super::clocks::Clocks;
 use crate::explanation::trace::fields::Field;
 use crate::explanation::trace::recording::{Detail, StepKind};
 use crate::explanation::trace::{
@@ -20,6 +22,8 @@ use crate::node_index::NodeIndex;
 
 /// The number of fallbacks that the ring view shows for a key.
 const FALLBACKS_MAX: usize = 4;
+/// Runs with more requests show no vector clocks, which would only make their pages larger.
+const CLOCKED_REQUESTS_MAX: usize = 100;
 
 /// A table stored as named columns. A missing value is -1.
 struct Columns<const N: usize>([&'static str; N], [Vec<i64>; N]);
@@ -65,11 +69,11 @@ struct Events<'a> {
     messages: Columns<9>,
     steps: Columns<3>,
     /// One row for each step that has no message.
-    notes: Columns<6>,
+    notes: Columns<7>,
     requests: Columns<4>,
     kinds: Vec<&'static str>,
     whats: Vec<&'static str>,
-    texts: Vec<std::borrow::Cow<'a, str>>,
+    texts: Vec<Cow<'a, str>>,
     keys: Vec<String>,
     key_sets: Vec<Vec<i64>>,
     rings: Vec<Value>,
@@ -121,16 +125,8 @@ pub fn json(recording: &Recording) -> String {
     let messages =
         Columns::of(["from", "to", "kind", "keys", "text", "sent", "took", "fate", "request"], messages);
     let shown = || (1..).zip(&recording.steps).filter(|(_, step)| !step.what.is_noise());
-    let mut at = 0;
     let steps = step_columns(shown(), &mut whats);
-    let notes = shown().filter(|(_, step)| step.message.is_none()).map(|(_, step)| {
-        let siblings = step.held.map_or(-1, |held| held.siblings.into());
-        let holds = holds(step).map_or(-1, |text| texts.number(text.into()));
-        let text = texts.number((&step.text).into());
-        let keys = key_sets.number(&step.keys);
-        [step_from(&mut at, us(step.at_ns)), lane(step.lane), keys, text, siblings, holds]
-    });
-    let notes = Columns::of(["at", "lane", "keys", "text", "siblings", "holds"], notes);
+    let notes = note_columns(recording, &mut texts, &mut key_sets);
     let mut began = 0;
     let requests = recording.requests.iter().map(|trace| {
         let took = us(trace.ended_ns().unwrap_or(recording.end_ns)) - us(trace.began_ns);
@@ -155,6 +151,27 @@ pub fn json(recording: &Recording) -> String {
         keys: keys.items.iter().map(ToString::to_string).collect(),
     };
     serde_json::to_string(&events).expect("events consist of JSON's types")
+}
+
+fn note_columns<'a>(
+    recording: &'a Recording,
+    texts: &mut Table<Cow<'a, str>>,
+    key_sets: &mut Table<&'a [Key]>,
+) -> Columns<7> {
+    let mut at = 0;
+    let mut clocks = (recording.requests.len() <= CLOCKED_REQUESTS_MAX).then(Clocks::default);
+    let notes = recording.steps.iter().filter(|step| !step.what.is_noise() && step.message.is_none());
+    let rows = notes.map(|step| {
+        let siblings = step.held.map_or(-1, |held| held.siblings.into());
+        let holds = holds(step).map_or(-1, |text| texts.number(text.into()));
+        let clocks = clocks.as_mut().and_then(|clocks| clocks.after(step));
+        let clocks = clocks.map_or(-1, |text| texts.number(text.into()));
+        let text = texts.number((&step.text).into());
+        let keys = key_sets.number(&step.keys);
+        let lane = lane_number(recording, step.lane);
+        [step_from(&mut at, us(step.at_ns)), lane, keys, text, siblings, holds, clocks]
+    });
+    Columns::of(["at", "lane", "keys", "text", "siblings", "holds", "clocks"], rows)
 }
 
 fn step_columns<'a>(

@@ -11,7 +11,7 @@ import { Simulator } from "./worker.js";
 /**
  * @typedef {{text: string, seed: string, flaw: string}} Setup
  * @typedef {{setup: Setup, digests: string[], view: string}} Pinned A saved run. `view` is the fragment of an address.
- * @typedef {{scenarios: {name: string, folder: string, text: string}[], flaws: string[], build: string}} Catalog
+ * @typedef {{scenarios: {name: string, folder: string, text: string}[], menu: string[], flaws: string[], build: string}} Catalog
  */
 
 /** The same as `SCENARIO_BYTES_MAX` in `crates/explorer`. */
@@ -69,8 +69,9 @@ async function addressOf(catalog, { text, seed, flaw }) {
 function createForm(catalog) {
   /** @param {string} value @param {string} [words] */
   const option = (value, words = value) => element("option", { value }, words);
-  const folders = [...new Set(catalog.scenarios.map((each) => each.folder))];
-  const groups = folders.map((folder) => element("optgroup", { label: folder || "start here" }, ...catalog.scenarios.filter((each) => each.folder === folder).map((each) => option(each.name))));
+  const listed = catalog.menu.flatMap((name) => catalog.scenarios.filter((each) => each.name === name));
+  const folders = [...new Set(listed.map((each) => each.folder))];
+  const groups = folders.map((folder) => element("optgroup", { label: folder || "general" }, ...listed.filter((each) => each.folder === folder).map((each) => option(each.name))));
   byId("scenario").append(option("", "your own"), ...groups);
   byId("flaw").append(option("", "none"), ...catalog.flaws.map((flaw) => option(flaw)));
   const lessons = Object.entries(LESSONS).map(([scenario, title], index) => button(() => navigate({ scenario }), { type: "button", "data-name": scenario }, `${index + 1}. ${title}`));
@@ -118,7 +119,10 @@ function fillForm(catalog, { text, seed, flaw }) {
   field("text").value = text;
   field("seed").value = seed;
   field("flaw").value = catalog.flaws.includes(flaw) ? flaw : "";
-  field("scenario").value = catalog.scenarios.find((each) => each.text === text)?.name ?? "";
+  const name = catalog.scenarios.find((each) => each.text === text)?.name ?? "";
+  // A link can name a built-in scenario that the menu leaves out.
+  if (!byId("scenario").querySelector(`[value="${name}"]`)) byId("scenario").append(element("option", { value: name }, name));
+  field("scenario").value = name;
   numberLines(0);
 }
 

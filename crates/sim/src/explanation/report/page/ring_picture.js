@@ -6,12 +6,15 @@ import { inFlight, isCut, isPaused, labelOf, storedOn } from "./ring_story.js";
 /** @import { Story } from "./ring_story.js" */
 /** @import { Ring } from "./run.js" */
 /** @typedef {[number, number]} Point */
-/** @typedef {{nodes: number[], places: Map<number, Point>}} Layout */
+/** @typedef {{nodes: number[], places: Map<number, Point>, hasClocks: boolean}} Layout */
 
 const CENTRE = 280;
 const RING_RADIUS = 250;
 const CARD = { width: 116, height: 66 };
 const CARDS_MAX = 7;
+const CLOCK_CARD = { width: 144, height: 80 };
+const CLOCK_CARDS_MAX = 5;
+const CLOCK_LENGTH_MAX = 15;
 const VERSIONS_LENGTH_MAX = 10;
 const MOVING_MAX = 40;
 const NODE_COLOURS = ["replica", "other", "anti-entropy", "forward", "reap", "membership", "trees"];
@@ -37,8 +40,8 @@ export const svgLine = ([x1, y1], [x2, y2], attributes) => svg("line", { x1, y1,
 /** @param {Point} centre @param {{width: number, height: number}} size @param {Record<string, string>} attributes */
 const svgBox = ([x, y], { width, height }, attributes) => svg("rect", { x: x - width / 2, y: y - height / 2, width, height, rx: 10, ...attributes });
 
-/** @param {Point} centre @param {Record<string, string>} attributes */
-export const svgCard = (centre, attributes) => svgBox(centre, CARD, attributes);
+/** @param {Layout} layout @param {number} lane @param {Record<string, string>} attributes */
+export const svgCard = (layout, lane, attributes) => svgBox(placeOf(layout, lane), layout.hasClocks ? CLOCK_CARD : CARD, attributes);
 
 /** @param {number} lane */
 const colourOf = (lane) => `var(--${NODE_COLOURS[lane % NODE_COLOURS.length]})`;
@@ -50,15 +53,18 @@ const onCircle = (turn, radius) => [CENTRE + Math.sin(turn * 2 * Math.PI) * radi
 const shorten = (words, length) => (words.length > length ? `${words.slice(0, length - 1)}…` : words);
 
 /** Places the nodes inside the ring, and the clients in the corners. Of a large cluster, only the busiest nodes are shown. @param {Story} story @returns {Layout} */
-export function layoutOf({ run, messages }) {
+export function layoutOf({ run, messages, steps }) {
   const activity = run.lanes.map(() => 0);
   messages.forEach(({ from, to }) => ((activity[from] += 1), (activity[to] += 1)));
   const lanes = [...run.lanes.keys()].slice(0, -1);
   const nodes = lanes.slice(0, run.nodes).sort((one, other) => activity[other] - activity[one]).slice(0, CARDS_MAX).sort((one, other) => one - other);
+  // A clock says something only next to another one.
+  const hasClocks = nodes.length <= CLOCK_CARDS_MAX && new Set(steps.flatMap((step) => step.clocks || [])).size > 1;
+  const radius = hasClocks ? 150 : 165;
   /** @type {Map<number, Point>} */
-  const places = new Map(nodes.map((lane, index) => [lane, onCircle(index / nodes.length, nodes.length > 1 ? 165 : 0)]));
+  const places = new Map(nodes.map((lane, index) => [lane, onCircle(index / nodes.length, nodes.length > 1 ? radius : 0)]));
   lanes.slice(run.nodes).filter((lane) => activity[lane]).forEach((lane, index) => places.set(lane, CORNERS[index % CORNERS.length]));
-  return { nodes, places };
+  return { nodes, places, hasClocks };
 }
 
 /** @param {Layout} layout @param {number} lane */
@@ -84,22 +90,29 @@ function drawPartitions({ run }, { owners }, partition) {
   return parts;
 }
 
-/** @param {Story} story @param {number} lane @param {Point} place @param {number} time @param {{homes: number[], fallbacks: number[]}} list */
-function drawNode(story, lane, [x, y], time, { homes, fallbacks }) {
+/** @param {Story} story @param {Layout} layout @param {number} lane @param {number} time @param {{homes: number[], fallbacks: number[]}} list */
+function drawNode(story, layout, lane, time, { homes, fallbacks }) {
+  const [x, y] = placeOf(layout, lane);
   const { run } = story;
   const isDown = run.downs.some(([node, from, until]) => node === lane && from <= time && (time < until || until >= run.end));
   const halt = isDown ? "down" : isPaused(run, lane, time) ? "paused" : "";
   const role = homes.includes(lane) ? "primary" : fallbacks.includes(lane) ? "fallback" : "";
   const rank = role ? `${role} ${(role === "primary" ? homes : fallbacks).indexOf(lane) + 1}` : "";
-  const { versions, siblings, hints, isInDoubt } = storedOn(story, lane, time);
+  const { versions, clocks, siblings, hints, isInDoubt } = storedOn(story, lane, time);
   const count = siblings > 1 ? `${siblings} siblings` : "";
   const fits = versions.length <= VERSIONS_LENGTH_MAX;
   const note = halt || (isInDoubt ? "may be lost" : hints ? `hint for ${hints}` : fits ? count : "");
+  const showsClocks = layout.hasClocks && fits && !isInDoubt && [1, 2].includes(clocks.length);
+  /** @param {string} clock @param {number} row */
+  const withClock = (clock, row) => svg("text", { x, y: y + 9 + 16 * row - 8 * clocks.length },
+    svg("tspan", { class: "strong" }, versions.split("+")[row]), svg("tspan", { class: "clock" }, ` ${shorten(clock, CLOCK_LENGTH_MAX)}`));
+  const plain = isInDoubt ? "?" : fits ? versions : count || shorten(versions, VERSIONS_LENGTH_MAX);
+  const margin = layout.hasClocks ? 26 : 19;
   return [
-    svgCard([x, y], { class: `card ${role} ${isDown ? "down" : ""}`, style: role ? `stroke: ${colourOf(lane)}` : "" }),
-    svg("text", { x, y: y - 19 }, svg("tspan", { class: "strong" }, run.lanes[lane]), svg("tspan", { class: "small" }, rank && ` ${rank}`)),
-    svgText(isInDoubt ? "?" : fits ? versions : count || shorten(versions, VERSIONS_LENGTH_MAX), [x, y + 1], "strong"),
-    svgText(shorten(note, 14), [x, y + 20], "warning"),
+    svgCard(layout, lane, { class: `card ${role} ${isDown ? "down" : ""}`, style: role ? `stroke: ${colourOf(lane)}` : "" }),
+    svg("text", { x, y: y - margin }, svg("tspan", { class: "strong" }, run.lanes[lane]), svg("tspan", { class: "small" }, rank && ` ${rank}`)),
+    ...(showsClocks ? clocks.map(withClock) : [svgText(plain, [x, y + 1], "strong")]),
+    svgText(shorten(note, 14), [x, y + margin + 1], "warning"),
   ];
 }
 
@@ -146,7 +159,7 @@ export function drawScene(story, layout, time) {
     ...links,
     ...messages.map((message) => message.path),
     ...(hidden ? [svgText(`${hidden} more ${hidden === 1 ? "node" : "nodes"}`, [CENTRE, CENTRE], "small")] : []),
-    ...layout.nodes.flatMap((lane) => drawNode(story, lane, placeOf(layout, lane), time, list)),
+    ...layout.nodes.flatMap((lane) => drawNode(story, layout, lane, time, list)),
     ...drawClients(story, layout),
     ...messages.map((message) => message.label),
   ];

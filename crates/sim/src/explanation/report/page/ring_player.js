@@ -4,15 +4,17 @@ import { address } from "./address.js";
 import { byId, element, field } from "./dom.js";
 import { choose, chooseKey } from "./moves.js";
 import { drawScene, layoutOf, pairsOf, placeOf, svg, svgCard, svgLine } from "./ring_picture.js";
-import { busiestKey, isStored, narrate, playingTime, simulatedTime, storyOf } from "./ring_story.js";
+import { busiestKey, explainPlacement, isStored, narrate, playingTime, simulatedTime, storyOf } from "./ring_story.js";
 import { lowerBound } from "./run.js";
 import { changed, state } from "./state.js";
 import { addFault, canChange } from "./what_if.js";
+import { isLesson } from "./why.js";
 import { seconds } from "./words.js";
 
 /** @import { Layout } from "./ring_picture.js" */
 /** @import { Story } from "./ring_story.js" */
 /** @import { Step } from "./run.js" */
+/** @import { Head } from "./why.js" */
 
 const NARRATED_MAX = 6;
 
@@ -35,7 +37,7 @@ function currentStory() {
   if (player.current && known?.run === run && known.key === key && known.hasGossip === hasGossip) return player.current;
   const story = storyOf(run, key, hasGossip);
   const layout = layoutOf(story);
-  const isSameLayout = String(player.current?.layout.nodes) === String(layout.nodes);
+  const isSameLayout = String(player.current?.layout.nodes) === String(layout.nodes) && player.current?.layout.hasClocks === layout.hasClocks;
   player.current = { story, layout };
   // New targets would make the reader lose the keyboard focus.
   if (!isSameLayout) createTargets(story, layout);
@@ -59,7 +61,7 @@ function createTargets({ run }, layout) {
   }
   const links = pairsOf(layout).map(([one, other]) =>
     target(svgLine(placeOf(layout, one), placeOf(layout, other), {}), `Cut the link between ${run.lanes[one]} and ${run.lanes[other]}`, { kind: "cut_link", nodes: [one + 1, other + 1] }));
-  const nodes = layout.nodes.map((lane) => target(svgCard(placeOf(layout, lane), {}), `Crash ${run.lanes[lane]}`, { kind: "crash", node: lane + 1 }));
+  const nodes = layout.nodes.map((lane) => target(svgCard(layout, lane, {}), `Crash ${run.lanes[lane]}`, { kind: "crash", node: lane + 1 }));
   byId("ring-picture").replaceChildren(svg("g", { class: "scene", id: "scene" }), svg("g", { class: "scene" }, ...(canChange() ? [...links, ...nodes] : [])));
 }
 
@@ -80,8 +82,12 @@ export function drawRing() {
   Object.assign(field("position"), { max: story.seconds[story.seconds.length - 1], value: playingTime(story, state.playhead) });
   const clicks = canChange() ? " Click a node to crash it, or a link to cut it." : "";
   const names = story.dotNames.size ? "v1 is the key's first version" : "w1 is the run's first write";
+  const clocks = layout.hasClocks
+    ? " Beside a version is its vector clock: n1:2 covers the first two writes that n1 coordinated, and (n1:2) only the second. n1′ is n1 counting anew, as after a restart."
+    : "";
+  byId("ring-rule").textContent = explainPlacement(story, state.playhead);
   byId("ring-legend").textContent =
-    `The outer arcs are the partitions, coloured by their owner. Each node shows its place in the preference list of ${story.key || "a key"}, and the versions that it stores: ${names}. A question mark means that the node has not stored the key since a disk fault. Idle time is skipped.${clicks}`;
+    `The outer arcs are the partitions, coloured by their owner. Each node shows its place in the preference list of ${story.key || "a key"}, and the versions that it stores: ${names}.${clocks} A question mark means that the node has not stored the key since a disk fault. Idle time is skipped.${clicks}`;
   showNarration(story);
 }
 
@@ -142,6 +148,12 @@ export function seek(time) {
   changed();
 }
 
+/** Moves the ring to a simulated time, and plays from there. @param {number} time */
+export function playFrom(time) {
+  seek(time);
+  if (!player.isPlaying && !matchMedia("(prefers-reduced-motion: reduce)").matches) togglePlaying();
+}
+
 /** @param {"ring" | "timeline"} view */
 export function showView(view) {
   state.view = view;
@@ -159,10 +171,12 @@ export function ringAddress() {
   return { time: state.view === "ring" && !player.isPlaying ? Math.round(state.playhead) / 1e6 : "", gossip };
 }
 
-/** A failure opens in the timeline, at its cause. A passing run opens in the ring. @param {string} about */
-export function startRing(about) {
+/** A failure opens in the timeline, at its cause. A passing run opens in the ring. @param {Head} head */
+export function startRing(head) {
   const [run] = state.runs;
-  byId("ring-about").textContent = about;
+  const paragraphs = head.about.split("\n\n").filter(Boolean);
+  byId("ring-about").append(...paragraphs.map((text) => element("p", { class: text.startsWith("Try it:") ? "exercise" : "" }, text)));
+  byId("legend").toggleAttribute("open", !isLesson(head));
   byId("to-ring").onclick = () => showView("ring");
   byId("to-timeline").onclick = () => showView("timeline");
   byId("play").onclick = togglePlaying;

@@ -118,7 +118,25 @@ export function storedOn(story, lane, time) {
   const last = updates[lowerBound(updates, Math.floor(time) + 1, (step) => step.at) - 1];
   const isInDoubt = last && run.faults.some((fault) => fault.seq > last.seq && fault.at <= time && fault.nodes.includes(lane) && /loses|stale disk/.test(fault.name));
   const [versions, hints = ""] = (last?.holds ?? "").split(", hint for ");
-  return { versions: last?.siblings ? nameDots(story, versions) : "", siblings: last?.siblings ?? 0, hints, isInDoubt: Boolean(isInDoubt) };
+  const clocks = last?.siblings && last.clocks ? last.clocks.split("+") : [];
+  return { clocks, versions: last?.siblings ? nameDots(story, versions) : "", siblings: last?.siblings ?? 0, hints, isInDoubt: Boolean(isInDoubt) };
+}
+
+/** Compares the key's primary replicas with those of the clockwise rule. @param {Story} story @param {number} time */
+export function explainPlacement({ run, key }, time) {
+  const index = run.rings.findLastIndex((each) => each.at <= Math.max(0, time));
+  const partition = run.rings[index]?.partitions[run.keys.indexOf(key)];
+  if (partition === undefined) return "";
+  const { owners, lists } = run.rings[index];
+  const { homes } = lists[partition];
+  if (run.rings.slice(index).some((later) => later.lists[partition]?.homes.length < homes.length)) {
+    return "The key is moving, so both its old and its new replicas are primary.";
+  }
+  const clockwise = [...new Set([...owners.slice(partition), ...owners])].slice(0, homes.length);
+  /** @param {number[]} lanes */
+  const names = (lanes) => lanes.map((lane) => run.lanes[lane]).join(", ");
+  if (clockwise.every((lane) => homes.includes(lane))) return `Clockwise from the key: ${names(clockwise)}.`;
+  return `The key is on ${names(homes)}, where clockwise would be ${names(clockwise)}. Unlike the paper, Cartwheel lists each partition's replicas, so it can even out the load while moving few copies.`;
 }
 
 /** @param {Run} run @param {number} one @param {number} other @param {number} time */
@@ -142,6 +160,7 @@ const MESSAGE_NAMES = {
 
 /** Returns the kind of a message, with the versions that it carries. @param {Message} message */
 export function labelOf({ kind, text }) {
+  if (kind === "answer" && text.startsWith("[]")) return "not found";
   return `${MESSAGE_NAMES[kind] ?? kind} ${/^(\[w[^\]]*\]|w\d+)/.exec(text)?.[0] ?? ""}`.trim();
 }
 

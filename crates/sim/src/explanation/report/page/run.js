@@ -55,6 +55,7 @@
  * @property {Message} [message]
  * @property {number} siblings The sibling count, or -1 unless a record was updated.
  * @property {string} holds
+ * @property {string} [clocks] The vector clocks of the stored versions, separated by `+`. Only short runs have them.
  * @property {boolean} [differs]
  *
  * @typedef {{keys: string[], began: number, ended: number, ok: number}} Request
@@ -94,7 +95,7 @@ export function unpack({ messages: m, steps: s, notes: n, requests: r, ...frame 
     if (code % 2 === 0) {
       at += n.at[(note += 1)];
       const [keys, text, holds] = [keySets[n.keys[note]], frame.texts[n.text[note]], frame.texts[n.holds[note]]];
-      return { seq, at, lane: n.lane[note], what, keys, text, message: undefined, siblings: n.siblings[note], holds: holds ?? text, differs: false };
+      return { seq, at, lane: n.lane[note], what, keys, text, message: undefined, siblings: n.siblings[note], holds: holds ?? text, clocks: frame.texts[n.clocks[note]], differs: false };
     }
     const message = messages[newest - s.back[row]];
     newest = Math.max(newest, newest - s.back[row]);

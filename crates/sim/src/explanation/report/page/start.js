@@ -8,6 +8,7 @@ import { byId } from "./dom.js";
 import { listen, showFilters, switchTheme } from "./input.js";
 import { choose, chooseKey, chooseSentence, fit, show, zoomToChosen } from "./moves.js";
 import { openPlayground, showReplay } from "./playground.js";
+import { startControls } from "./ring_controls.js";
 import { drawRing, ringAddress, startRing } from "./ring_player.js";
 import { lowerBound, stepWith, unpack } from "./run.js";
 import { inView, render, state, views } from "./state.js";
@@ -62,7 +63,8 @@ async function start() {
     showWhy();
     createCharts();
     const restored = head.explorer && startExplorer(head.explorer);
-    startRing(head.about);
+    startRing(head);
+    if (head.explorer) startControls(head.explorer.controls);
     listen(Boolean(head.explorer));
     // These two use the address, which must be up to date.
     ["share", "download"].forEach((id) => byId(id).addEventListener("click", updateAddress, { capture: true }));

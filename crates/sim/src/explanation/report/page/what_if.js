@@ -16,7 +16,9 @@ import { seconds } from "./words.js";
  * @typedef {{faults: {name: string, at: number}[], outcome: Outcome}} Explorer
  * @typedef {{kind: "remove", fault: number} | {kind: "move", fault: number, at_us: number}
  *   | {kind: "crash" | "pause" | "cut", node: number, at_us: number, lasts_ms: number}
- *   | {kind: "cut_link", nodes: number[], at_us: number, lasts_ms: number}} Change
+ *   | {kind: "cut_link", nodes: number[], at_us: number, lasts_ms: number}
+ *   | {kind: "get" | "put", node: number, key: number, at_us: number}
+ *   | {kind: "quorums", n: number, r: number, w: number}} Change
  */
 
 const SEEDS = 60;
@@ -39,7 +41,7 @@ function say(...words) {
 }
 
 /** @param {unknown} error */
-const complain = (error) => say(element("span", { class: "red" }, error instanceof Error ? error.message : String(error)));
+export const complain = (error) => say(element("span", { class: "red" }, error instanceof Error ? error.message : String(error)));
 
 /** Resolves when the changes in the address have been applied. @param {Explorer} given */
 export async function startExplorer(given) {
@@ -133,6 +135,14 @@ export function addFault(fault) {
   if (!(lasts_ms >= 1 && lasts_ms <= 1e9)) return complain("A fault must last from 0.001 to 1,000,000 seconds.");
   apply([...changes, { ...fault, at_us: Math.max(0, moment()), lasts_ms }]);
 }
+
+/** Resolves to whether the run with this change is now shown. New quorums replace earlier ones. @param {Change} change */
+export async function addChange(change) {
+  await apply([...changes.filter((made) => made.kind !== "quorums" || change.kind !== "quorums"), change]);
+  return changes.at(-1) === change && state.runs.length > 1;
+}
+
+export const changedQuorums = () => changes.findLast((change) => change.kind === "quorums");
 
 export const canChange = () => Boolean(explorer);
 

@@ -29,6 +29,9 @@ export const badge = (prefix, { badge: { passes, headline } }) =>
   element("span", { class: `badge ${passes ? "green" : "red"}` }, `${prefix}${passes ? "✓" : "✗"} ${headline}`);
 
 /** @param {Head} head */
+export const isLesson = (head) => head.title.startsWith("lesson-");
+
+/** @param {Head} head */
 export function showHead(head) {
   byId("title").textContent = head.title;
   byId("badges").replaceChildren(badge("", head));
@@ -43,7 +46,7 @@ export function showHead(head) {
   byId("verdict").append(
     element("h2", {}, "Verdict: ", element("b", { class: head.badge.passes ? "green" : "red" }, head.badge.label)),
     element("p", {}, `${head.summary.replace(/^all /, "All ")}.`),
-    rulings.length ? folded("Guarantees", list(rulings), !hasCause) : "",
+    rulings.length ? folded("Guarantees", list(rulings), !hasCause && !isLesson(head)) : "",
     hasCause ? folded("All violations", element("div", {}, ...findings)) : element("div", {}, ...findings),
     ...head.notes.map(([title, lines]) => folded(title, list(lines))),
     head.kept.length ? folded("Oracles that hold", element("p", {}, head.kept.join(", "))) : "",
