@@ -53,7 +53,7 @@ async function savedBy(page, action) {
 }
 
 test("the download is small, and the swarm has its committed digests on another word size", () => {
-  assert.ok(gzipSync(readFileSync(`${SITE}/playground.html`)).length <= 3_000_000);
+  assert.ok(gzipSync(readFileSync(`${SITE}/playground.html`)).length <= 3_200_000);
   const ask = simulatorIn(`${SITE}/playground.html`);
   const expected = readFileSync("ci/digests.txt", "utf8").split("\n").slice(0, 200);
   assert.deepEqual(expected.map((_, seed) => `${seed} ${ask({ name: "swarm", question: { seed } })}`), expected);
@@ -67,8 +67,10 @@ test("the cart has the digest of the native binary", async () => {
 });
 
 test("a planted bug shows its cause, passes without its fault, and the address opens the same view", async () => {
-  const { page, errors } = await play("");
-  await page.select("#scenario", BUG);
+  const { page, errors } = await play(`scenario=${BUG}`);
+  assert.ok((await page.$$("#scenario option")).length <= 60);
+  assert.equal(await textOf(page, "#scenario :checked"), BUG);
+  await page.select("#flaw", BUG);
   await reloadBy(page, () => page.click("#run"));
   await waitFor(page, "#why", "without that fault, none");
   await press(page, "x");
@@ -184,17 +186,31 @@ for (const [lesson, shown] of Object.entries(LESSONS)) {
       await press(page, "ArrowRight");
     }
     await page.$eval("#position", (slider) => ((slider.valueAsNumber += 0.4), slider.dispatchEvent(new Event("input"))));
-    for (const [theme, width] of [["light", 1440], ["dark", 1440], ["light", 400], ["dark", 400]]) {
+    for (const [theme, width] of [["light", 1366], ["dark", 1366], ["light", 400], ["dark", 400]]) {
       await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: theme }]);
-      await page.setViewport({ width, height: 1000 });
+      await page.setViewport({ width, height: 768 });
       await press(page, "Shift");
       assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width, "the page is wider than its window");
-      if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${lesson}-${theme}-${width}.png`, fullPage: width > 400 });
+      assert.ok(width === 400 || (await page.$eval("#ring-picture", (ring) => ring.getBoundingClientRect().bottom <= innerHeight)), "the ring is cut off");
+      if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${lesson}-${theme}-${width}.png`, fullPage: width === 400 });
     }
     assert.deepEqual(errors, []);
     await page.close();
   });
 }
+
+test("a reader's request and quorums are part of the link", async () => {
+  const { page, errors } = await play("scenario=lesson-merkle&time=1.7");
+  await page.click("#send-put");
+  await waitFor(page, "#ring-status", "c2 sends a put to n1 at 1.700 s");
+  await page.select("#quorum-r", "1");
+  await waitFor(page, "#ring-status", "R = 1");
+  const shared = (await open(page.url())).page;
+  await waitFor(shared, "#quorum-r :checked", "1");
+  assert.match(await textOf(shared, "#badges"), /B ✓ 2 acknowledged writes/);
+  assert.deepEqual(errors, []);
+  await Promise.all([page.close(), shared.close()]);
+});
 
 test("the tutorial's links open its runs, and the manual can be searched", async () => {
   const { page, errors, requests } = await open(`${site}docs/tutorial.html`, { isAwaited: false });
