@@ -160,7 +160,7 @@ const MESSAGE_NAMES = {
 
 /** Returns the kind of a message, with the versions that it carries. @param {Message} message */
 export function labelOf({ kind, text }) {
-  if (kind === "answer" && text.startsWith("[]")) return "not found";
+  if (kind === "answer" && /^\[\] by \S+$/.test(text)) return "not found";
   return `${MESSAGE_NAMES[kind] ?? kind} ${/^(\[w[^\]]*\]|w\d+)/.exec(text)?.[0] ?? ""}`.trim();
 }
 
