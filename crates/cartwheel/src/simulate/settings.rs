@@ -28,8 +28,8 @@ impl ScenarioPath {
     }
 
     pub fn required(&self) -> Result<&Path, String> {
-        self.path()
-            .ok_or_else(|| "a scenario is required: a file, or a name from `cartwheel sim list`".into())
+        let tip = "for example shopping-cart; `cartwheel sim list` shows all built-in scenarios";
+        self.path().ok_or_else(|| format!("a scenario is required; tip: {tip}"))
     }
 }
 
@@ -88,7 +88,10 @@ impl Settings {
         struct Seed {
             seed: Option<u64>,
         }
-        let name = format!("{} with{}", path.display(), self.options().replace(" --set", ""));
+        let settings = Vec::from_iter(
+            self.set.iter().map(|setting| format!("{} = {}", setting.path(), setting.values[0])),
+        );
+        let name = format!("{} with {}", path.display(), settings.join(", "));
         let changed = self.apply(path, text).and_then(|table| {
             let seed = toml::from_str::<Seed>(text).map_err(|error| error.to_string())?.seed;
             Ok(Scenario { seed, ..Scenario::of_table(&name, &table).map_err(|error| error.to_string())? })
@@ -108,7 +111,12 @@ impl Settings {
             .map_err(|error| format!("{}: {}", path.display(), error.message()))?;
         table.entry("name").or_insert(path.file_stem().unwrap_or_default().to_string_lossy().as_ref().into());
         let mut file = Value::Table(table);
-        self.set.iter().try_for_each(|setting| setting.apply(0, &mut file))?;
+        for (index, setting) in self.set.iter().enumerate() {
+            if let Some(earlier) = self.set[..index].iter().find(|earlier| setting.replaces(earlier)) {
+                return Err(format!("{setting} would replace {earlier}; leave one out"));
+            }
+            setting.apply(0, &mut file)?;
+        }
         let Value::Table(table) = file else { unreachable!("a setting cannot replace the whole file") };
         Ok(table)
     }

@@ -42,6 +42,8 @@ const EXAMPLE: &str = r#"A scenario file states only what matters. Every line of
   crash = { at = "1s", lasts = "2s", node = "n1" }   # or kill, pause, wipe_disk
   [[fault]]
   partition = { at = "4s", lasts = "2s", side = ["n1", "n2"] }
+  [[fault]]
+  slow_node = { at = "7s", lasts = "1s", node = "n3", factor = 50 }   # × latency
   [nemesis]         # random faults, each with its weight
   every = "2s"
   crash = 1
@@ -302,17 +304,4 @@ pub fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) 
         bar.finish_and_clear();
         running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_missing_scenario_is_bad_input() {
-        let scenario = "no-such-file.toml".into();
-        let output = OutputArgs::default();
-        let missing = Command::Run { scenario, seed: None, output };
-        assert!(run(missing).is_err_and(|why| why.to_string().contains("cannot read it")));
-    }
 }

@@ -79,7 +79,7 @@ struct SweepArgs {
     /// Number of threads; does not affect the table. Defaults to the number of cores.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
-    /// Write the table to this .parquet or .csv file.
+    /// Write the table to this .parquet or .csv file. Its column `replay` has the command that repeats each run.
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Overwrite the output file if it exists.

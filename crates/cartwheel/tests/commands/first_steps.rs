@@ -91,8 +91,8 @@ fn a_sweep_gives_every_quorum_the_same_crashes_and_each_row_can_be_replayed() {
         let options = row["replay"].as_str().unwrap().strip_prefix("cartwheel sim run s.toml ").unwrap();
         assert_eq!(report(text, options)["trace_digest"], row["trace_digest"]);
     }
-    assert_eq!(report(text, "--set w=3")["counters"]["crashes"], 0);
-    assert_ne!(report(text, "--set w=3 --set nemesis.budget=false")["counters"]["crashes"], 0);
+    assert_eq!(report(text, "--set w=3")["counters"]["crashes"], Value::Null);
+    assert!(report(text, "--set w=3 --set nemesis.budget=false")["counters"]["crashes"].as_u64() > Some(0));
 }
 
 #[test]
@@ -112,6 +112,8 @@ fn commands_share_one_grammar() {
     assert_eq!(attempt(text, "sim run --scenario s.toml").0, 0);
     assert_eq!(attempt(text, "shrink s.toml -o s.toml").0, 2);
     assert_eq!(attempt(text, "fuzz s.toml --data-types").0, 2);
+    assert!(matches!(attempt(text, "sim run missing.toml"), (2, _, why) if why.contains("cannot read it")));
+    assert_eq!(attempt(text, "sim run s.toml --set rate=1 --set think=1s").0, 2);
     assert_eq!(attempt(text, "fuzz --set w=1").0, 2);
     assert!(unwrapped(&attempt(text, "fuzz s.toml --seeds 2 --budget 1h").1).contains("--seeds fresh"));
     assert!(attempt(text, "fuzz s.toml --seeds fresh --budget 300ms").1.contains("--budget ended"));

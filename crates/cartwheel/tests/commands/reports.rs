@@ -85,7 +85,7 @@ fn an_injected_kind_of_fault_is_not_reported_as_missed() {
         let details = unwrapped(&printed(&scenario, &format!("{command} --details")));
         assert!(details.contains("the nemesis added no `partition` of its own"), "{details}");
         for text in [unwrapped(&printed(&scenario, command)), details] {
-            assert!(text.contains("faults 1 partition, ") && !text.contains("never struck"), "{text}");
+            assert!(text.contains("faults 1 partition; ") && !text.contains("never struck"), "{text}");
             assert!(!text.contains(" 1 seeds"), "{text}");
         }
     }
@@ -96,7 +96,11 @@ fn lost_writes_are_not_reported_as_surviving() {
     for command in ["sim run s.toml --why-seeds 0", "fuzz --scenario s.toml --seeds 1"] {
         for options in ["", " --details"] {
             let text = unwrapped(&printed(&with_last_write_wins(), &format!("{command}{options}")));
-            assert!(text.contains("red") && text.contains("lost"), "{text}");
+            if command.starts_with("fuzz") && options.is_empty() {
+                assert!(text.contains("1 seed whose scenario expects a violation"), "{text}");
+            } else {
+                assert!(text.contains("red") && text.contains("lost"), "{text}");
+            }
             assert!(!text.contains("survives") && !text.contains("held Kept,"), "{text}");
         }
     }

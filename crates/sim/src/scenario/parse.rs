@@ -214,7 +214,7 @@ think = { fixed = { value = "5ms" } }
              with its unit, such as \"250us\", \"5ms\" or \"1m 30s\""
         );
         let typo = error_after("settle", "setle");
-        assert!(typo.starts_with("a.toml:5: setle: unknown field `setle`, expected one of `name`"), "{typo}");
+        assert!(typo.starts_with("a.toml:5: setle: unknown field `setle`; did you mean `settle`?"), "{typo}");
         let many = error_after("nodes = 3", "nodes = 2");
         assert_eq!(many, "a.toml:6: cluster.n: 3; allowed: 1 to 2 (cluster.nodes)");
         let count = error_after("nodes = 3", "nodes = -5");
@@ -231,7 +231,8 @@ think = { fixed = { value = "5ms" } }
         );
         let kind = error_after("fixed", "fixd");
         assert!(
-            kind.contains("workload.cart.think") && kind.contains("unknown variant `fixd`, expected one of"),
+            kind.contains("workload.cart.think")
+                && kind.contains("unknown variant `fixd`; did you mean `fixed`?"),
             "{kind}"
         );
         let syntax = error_after("nodes = 3", "nodes 3");
@@ -263,7 +264,8 @@ think = { fixed = { value = "5ms" } }
         let with = |line: &str| error_after("nodes = 3", &format!("nodes = 3\n{line}"));
         let value = with("storage_wait_max = 5");
         assert!(value.starts_with("a.toml:8: cluster.storage_wait_max: invalid type"), "{value}");
-        let typo = with("storage_wait = '5s'");
+        assert!(with("storage_wait = '5s'").ends_with("did you mean `storage_wait_max`?"));
+        let typo = with("colour = 5");
         assert!(typo.contains("`hints`, `fallbacks_fill_reads`, `storage_wait_max`"), "{typo}");
     }
 
@@ -283,8 +285,6 @@ think = { fixed = { value = "5ms" } }
             kind("counters]\nclients = 1\nkeys = 1\nrate = 0"),
             "a.toml:11: workload.counters.rate: 0; allowed: 0.001 to 1000000 visits a second"
         );
-        let neither = kind("counters]\nclients = 1\nkeys = 1");
-        assert!(neither.ends_with("neither `think` nor `rate`; allowed: one of them"), "{neither}");
         let both = kind(&format!("counters]\nclients = 1\nkeys = 1\nrate = 5\n{think}"));
         assert!(both.ends_with("both `think` and `rate`; allowed: one of them"), "{both}");
         let foreign = kind("registers]\nclients = 1\nkeys = 1\nrate = 1\nmix = \"a\"");

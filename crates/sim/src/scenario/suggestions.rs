@@ -60,8 +60,9 @@ pub fn sections_with(key: &str) -> Vec<&'static str> {
 fn closest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
     let word = word.to_lowercase();
     let similarity = |key: &str| {
-        let is_part = word.len() > 3 && key.contains(&word);
-        strsim::normalized_damerau_levenshtein(&word, key).max(if is_part { SIMILARITY_MIN } else { 0.0 })
+        let is_near = (word.len() > 3 && key.contains(&word))
+            || (word.len() > 1 && strsim::levenshtein(&word, key) == 1);
+        strsim::normalized_damerau_levenshtein(&word, key).max(if is_near { SIMILARITY_MIN } else { 0.0 })
     };
     let best = known.iter().copied().rev().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
     best.filter(|key| similarity(key) >= SIMILARITY_MIN)

@@ -159,7 +159,7 @@ fn checks(findings: &Findings<'_>) -> Vec<String> {
         }));
     let cases: u64 = judgement.exemptions.values().sum();
     let parts = [
-        (cases, "case within documented limits", "cases within documented limits"),
+        (cases, "documented exception", "documented exceptions"),
         (
             findings.totals.expected_red,
             "seed whose scenario expects a violation",

@@ -48,11 +48,6 @@ impl Plan {
         if let Some(other) = args.with.iter().find(|other| other.values.len() != varied[0].values.len()) {
             return Err(format!("--with {}: it needs as many values as the first --vary", other.path()));
         }
-        if let Some(fixed) =
-            args.settings.set.iter().find(|fixed| varied.iter().any(|vary| vary.contains(fixed)))
-        {
-            return Err(format!("--set {}: a varied setting would overwrite it", fixed.path()));
-        }
         let is_repeated =
             |&index: &usize| varied[..index].iter().any(|other| other.path() == varied[index].path());
         if let Some(twice) = (1..varied.len()).find(is_repeated) {
@@ -157,7 +152,7 @@ fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
         let limits = largest.entry(scenario.cluster.nodes).or_default();
         *limits = [limits[0].max(down), limits[1].max(losses)];
     }
-    let mut is_raised = false;
+    let mut options = BTreeSet::new();
     for (scenario, selector) in scenarios.iter_mut().zip(selectors) {
         let own = scenario.nemesis_limits();
         let Some(nemesis) = &mut scenario.nemesis else { continue };
@@ -165,13 +160,15 @@ fn share_budget(scenarios: &mut [Scenario], selectors: &mut [String]) {
         for (index, key) in [&mut nemesis.down_max, &mut nemesis.losses_max].into_iter().enumerate() {
             if key.is_none() && own[index] < limits[index] {
                 *key = Some(limits[index]);
-                *selector += &format!(" --set {}={}", BUDGET_KEYS[index], limits[index]);
-                is_raised = true;
+                let option = format!(" --set {}={}", BUDGET_KEYS[index], limits[index]);
+                *selector += &option;
+                options.insert(option);
             }
         }
     }
-    if is_raised {
-        print_progress(&"faults        all settings get the same ones, even beyond their own fault budget");
+    if !options.is_empty() {
+        print_progress(&"faults        all settings get the same random faults; to replay a row, use");
+        print_progress(&format!("              its column `replay`, or add{}", String::from_iter(options)));
     }
 }
 

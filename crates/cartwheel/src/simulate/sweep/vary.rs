@@ -68,6 +68,24 @@ impl VariedSetting {
         other.path.starts_with(&self.path)
     }
 
+    /// Returns whether applying this setting would undo `earlier`.
+    pub fn replaces(&self, earlier: &Self) -> bool {
+        self.contains(earlier)
+            || self
+                .workload_key()
+                .zip(earlier.workload_key())
+                .is_some_and(|(key, other)| alternatives(key).contains(&other))
+    }
+
+    fn workload_key(&self) -> Option<&str> {
+        match &self.path[..] {
+            [Step::Key(section), Step::Key(key)] | [Step::Key(section), _, Step::Key(key)] => {
+                (section == "workload").then_some(key)
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the setting's column. The `cluster_` prefix is dropped, unless `is_taken` reports that the
     /// shorter name is in use.
     pub fn column(&self, is_taken: impl Fn(&str) -> bool) -> Column {
@@ -93,10 +111,7 @@ impl VariedSetting {
 
     /// Applies value `index` to a scenario. Validating the result is left to the loader.
     pub fn apply(&self, index: usize, scenario: &mut Value) -> Result<(), String> {
-        if let [Step::Key(section), .., Step::Key(key)] = &self.path[..]
-            && section == "workload"
-            && self.path.len() <= 3
-        {
+        if let Some(key) = self.workload_key() {
             remove_from_workload(scenario, key);
         }
         let mut place = scenario;
@@ -177,11 +192,15 @@ impl fmt::Display for VariedSetting {
     }
 }
 
+/// Returns the keys of a workload that exclude each other with `key`.
+fn alternatives(key: &str) -> [&str; 2] {
+    [["think", "rate"], ["keys", "carts"]].into_iter().find(|pair| pair.contains(&key)).unwrap_or([key; 2])
+}
+
 /// Removes `key` and its alternatives, which a file can have in `[workload]` or in the section of its kind.
 fn remove_from_workload(scenario: &mut Value, key: &str) {
     let Some(Value::Table(workload)) = scenario.get_mut("workload") else { return };
-    let alternatives = [["think", "rate"], ["keys", "carts"]].into_iter().find(|pair| pair.contains(&key));
-    for key in alternatives.unwrap_or([key; 2]) {
+    for key in alternatives(key) {
         workload.remove(key);
         for (_, value) in workload.iter_mut() {
             value.as_table_mut().map(|kind| kind.remove(key));
@@ -216,7 +235,9 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
         }
     }
     match &steps[..] {
-        [Step::Key(key)] if key == "seed" => Err("seed cannot be varied; use --seeds, or --seed".into()),
+        [Step::Key(key)] if key == "seed" => {
+            Err("seed cannot be varied; use --seeds (or --seed for a single run)".into())
+        }
         [Step::Key(key)] => match sections_with(key)[..] {
             ["", ..] => Ok(steps),
             [section] | [section @ "cluster", ..] => {

@@ -12,7 +12,7 @@ fn invalid_settings_are_reported_by_the_loader_for_scenarios() {
     );
     let unknown = wrong("cluster.rr=1");
     assert!(
-        unknown.contains("cluster.rr") && unknown.contains("unknown field `rr`, expected one of"),
+        unknown.contains("cluster.rr") && unknown.contains("unknown field `rr`; did you mean `r`?"),
         "{unknown}"
     );
     let kind = wrong("workload.cart.clients=many");
@@ -21,7 +21,7 @@ fn invalid_settings_are_reported_by_the_loader_for_scenarios() {
     assert!(unit.contains("cluster.hint_interval") && unit.contains("duration"), "{unit}");
     let kinds = wrong("network.latency={fixed={value='1ms'},uniform={min='1ms',max='2ms'}}");
     assert!(kinds.ends_with("network.latency: several kinds; allowed: one of them"), "{kinds}");
-    assert_eq!(wrong("fault[0].crash.node=1"), "--vary fault[0].crash.node: there is no [0] in the scenario");
+    assert_eq!(wrong("fault[0].crash.node=1"), "fault[0].crash.node: there is no [0] in the scenario");
     assert_eq!(list_files(directory.path()), [""; 0]);
 }
 

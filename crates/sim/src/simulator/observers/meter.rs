@@ -90,6 +90,8 @@ impl Meter {
     }
     fn on_get(&mut self, answer: &Answer) {
         let entries = answer.context().0.entries().len() as u64;
+        // Nodes report only the gets that find several versions.
+        self.siblings_max = self.siblings_max.max(u32::from(!answer.siblings.is_empty()));
         self.clock_entries.add(entries);
         self.clock_entries_max = self.clock_entries_max.max(entries);
     }

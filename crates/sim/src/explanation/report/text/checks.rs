@@ -41,7 +41,10 @@ pub fn example(report: &Report) -> Option<String> {
 /// Returns a row with how often each exemption was applied, if any was.
 pub fn exemptions(judgement: &Judgement) -> Option<String> {
     let cases: u64 = judgement.exemptions.values().sum();
-    let text = format!("{} within documented limits; --details lists them", plural(cases, "case", "cases"));
+    let text = format!(
+        "{} to the guarantees; --details explains",
+        plural(cases, "documented exception", "documented exceptions")
+    );
     (cases > 0).then(|| row("allowed", text))
 }
 
