@@ -227,7 +227,7 @@ impl Settings {
                 ConfigError::Toml(error) | ConfigError::Unquoted { error, .. } => error.line.take(),
                 _ => None,
             };
-            FileError::Invalid { path: path.to_owned(), line, error }
+            FileError::Invalid { path: path.to_owned(), line, error: Box::new(error) }
         };
         let text = std::fs::read_to_string(path)
             .map_err(|error| FileError::Unreadable { path: path.to_owned(), error })?;

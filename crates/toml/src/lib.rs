@@ -49,7 +49,7 @@ pub fn value_at<'t, 'i>(table: &'t mut DeTable<'i>, path: &str) -> Option<&'t mu
     let (part, rest) = path.split_once('.').unwrap_or((path, ""));
     let (name, index) = part.trim_end_matches(']').split_once('[').unwrap_or((part, ""));
     let value = match (table.get_mut(name)?.get_mut(), index.parse::<usize>()) {
-        (DeValue::Array(items), Ok(index)) => items.iter_mut().nth(index)?.get_mut(),
+        (DeValue::Array(items), Ok(index)) => items.get_mut(index)?.get_mut(),
         (value, _) => value,
     };
     match (value, rest) {

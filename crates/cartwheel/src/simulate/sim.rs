@@ -13,12 +13,11 @@ use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{OperationRow, Report};
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
-use super::list;
 use super::record::{Trace, TraceArgs, write_file};
 use super::rows::{print_command, print_explanation, print_rows};
 use super::settings::{ScenarioPath, Settings};
 use super::why::WhyArgs;
-use super::{history, operations, scenario, timeline};
+use super::{history, list, operations, scenario, timeline};
 use crate::common::files;
 use crate::common::output::{
     CommandResult, print_line, print_progress, print_success, progress_bar, to_json,

@@ -83,7 +83,7 @@ impl Machines {
             }
             // That release does not delay deletes for long enough, so the doubt stays.
             ReportMessage::Grant { op } => {
-                Reports::on_report(cx, from, op, true, Lags::new(), Duration::ZERO)
+                Reports::on_report(cx, from, op, true, Lags::new(), Duration::ZERO);
             }
             ReportMessage::Report { op, has_open_delete, lags, put_time } => {
                 Reports::on_report(cx, from, op, has_open_delete, lags, put_time);

@@ -31,8 +31,8 @@ mod retention;
 mod tests;
 
 use crate::membership::Feature;
-use crate::time::WallTime;
-use crate::version::Siblings;
+use crate::time::{Instant, WallTime};
+use crate::version::{Digest, Siblings};
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -51,8 +51,6 @@ use crate::message::ReapMessage;
 use crate::pending_storage::Waiter;
 use crate::ring::RingVersion;
 use crate::storage::{Page, StorageError};
-use crate::time::Instant;
-use crate::version::Digest;
 
 /// The maximum number of tombstones that the members agree to delete in one round.
 pub const REAP_BATCH_MAX: usize = 64;

@@ -108,7 +108,7 @@ pub(crate) fn read(file: &FileContent) -> Result<Policy, FileError<SecurityFileE
             SecurityFileError::Toml(error) => error.line.take(),
             _ => None,
         };
-        FileError::Invalid { path: file.path.clone(), line, error }
+        FileError::Invalid { path: file.path.clone(), line, error: Box::new(error) }
     })
 }
 

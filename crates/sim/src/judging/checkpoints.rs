@@ -18,8 +18,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Siblings;
 
 use super::Evidence;
-use super::oracle::Oracle;
-use super::oracle::Payload;
+use super::oracle::{Oracle, Payload};
 use crate::explanation::report::Violations;
 use crate::explanation::words::seconds;
 use crate::internal::{Counter, Promise};

@@ -7,8 +7,7 @@ use std::path::Path;
 
 use cartwheel_toml::{Mistake, find_line};
 
-use super::{FurtherKeys, Origin};
-use super::{shorthand, suggestions};
+use super::{FurtherKeys, Origin, shorthand, suggestions};
 use crate::internal::Scenario;
 
 /// An invalid or unreadable scenario file. Displayed as `FILE:LINE: KEY: MESSAGE`, omitting the line and key

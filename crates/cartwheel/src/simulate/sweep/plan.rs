@@ -1,7 +1,7 @@
 //! The runs of a sweep and the columns of its table.
 
 use super::SweepArgs;
-use crate::common::output::{print_progress, shell_path};
+use crate::common::output::{print_progress, quoted, shell_path};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,6 @@ use super::measure::{Measure, measures};
 use super::samples::Samples;
 use super::vary::VariedSetting;
 use crate::common::files::directory;
-use crate::common::output::quoted;
 use crate::simulate::data_file::frame::{Cell, Column, Kind, Metadata, RUN, count};
 use crate::simulate::scenario;
 use crate::simulate::scenario::RequestFiles;

@@ -31,7 +31,7 @@ fn next_list(node: &mut TestNode, exchanges: &mut Exchanges) -> Vec<Leaf> {
         for (_, message) in node.take_sent() {
             if let Message::Replica(ReplicaMessage::Read { op, .. }) = message {
                 node.run(|cx| {
-                    exchanges.on_read_reply(cx, running(&exchanges).0, op, Ok(Siblings::default()))
+                    exchanges.on_read_reply(cx, running(exchanges).0, op, Ok(Siblings::default()));
                 });
             }
         }
@@ -192,7 +192,7 @@ fn answer_reads(node: &mut TestNode, exchanges: &mut Exchanges, own: Siblings, t
     let read = node.take_sent().iter().find_map(read_op).expect("a read");
     let Some(StorageOp::Read { key }) = node.take_storage_ops().pop() else { panic!("no local read") };
     node.run(|cx| exchanges.on_local_read(cx, exchange, key, Ok(own)));
-    node.run(|cx| exchanges.on_read_reply(cx, running(&exchanges).0, read, Ok(theirs)));
+    node.run(|cx| exchanges.on_read_reply(cx, running(exchanges).0, read, Ok(theirs)));
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn finish_update(
 ) {
     let change = left.map(changed);
     node.run(|cx| {
-        hints.on_delete_result(cx, HOME, key.clone(), sent.digest(), cx.last_ticket(), change.as_ref())
+        hints.on_delete_result(cx, HOME, key.clone(), sent.digest(), cx.last_ticket(), change.as_ref());
     });
 }
 
