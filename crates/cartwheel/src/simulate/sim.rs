@@ -44,9 +44,10 @@ const EXAMPLE: &str = r#"A scenario file states only what matters. Every line of
   [[fault]]
   slow_node = { at = "7s", lasts = "1s", node = "n3", factor = 50 }   # × latency
   [nemesis]         # random faults, each with its weight
-  every = "2s"
+  every = "2s"      # on average
   crash = 1
 
+A fault starts at 1 s and lasts 2 s, unless it says otherwise.
 `cartwheel sim list faults` has more examples, and `sim list --show NAME` prints one."#;
 
 #[derive(clap::Subcommand)]

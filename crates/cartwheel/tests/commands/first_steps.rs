@@ -55,6 +55,7 @@ fn a_mistake_gets_one_short_line() {
             "[cluster]\npartitons = 8",
             "s.toml:2: cluster.partitons: unknown field `partitons`; did you mean `partitions`?",
         ),
+        ("", "the file is empty"),
         ("[cluster]\nclients = 8", "it belongs in [workload]"),
         ("[cluster]\nduration = '1s'", "at the top of the file"),
         ("[cluster]\nreplication = 3", "the number of replicas is `n`"),

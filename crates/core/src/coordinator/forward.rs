@@ -39,6 +39,7 @@ use crate::invariants::{Inspection, ends};
 use crate::key::Key;
 use crate::membership::send_state;
 use crate::message::{ForwardMessage, LivenessMessage, ReplicaMessage};
+use crate::overload::Work;
 use crate::peer_requests::Requester;
 use crate::time::Instant;
 use crate::version::{Dot, Siblings};
@@ -313,6 +314,14 @@ impl ForwardedPuts {
 
     fn try_next(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
+        // This node would reject the put, so the remaining candidates come first.
+        if let [.., next, last] = &mut forward.candidates[..]
+            && *last == cx.me()
+            && !cx.env.is_unavailable(*next)
+            && !cx.admits_update(&forward.put.key, Work::New)
+        {
+            core::mem::swap(next, last);
+        }
         match forward.candidates.pop() {
             Some(next) if next == cx.me() => {
                 let ForwardedPut { caller, mut put, undecided, .. } = self.end(cx, op)?;

@@ -52,6 +52,10 @@ fn wrapped<'i>(key: impl Into<std::borrow::Cow<'i, str>>, value: DeValue<'i>) ->
 
 /// Rewrites the abbreviations that can be recognized by their keys. Errors are `(key, message)` pairs.
 pub(super) fn expand(document: &mut DeTable<'_>) -> Result<(), (String, String)> {
+    // More likely a failed export than a wish for all defaults.
+    if document.is_empty() {
+        return Err((String::new(), "the file is empty; `cartwheel help sim run` has an example".into()));
+    }
     for name in ["fault", "zone", "visit"] {
         if let Some(value @ DeValue::Table(_)) = value_at(document, name) {
             *value = DeValue::Array([unspanned(value.clone())].into_iter().collect());

@@ -102,6 +102,8 @@ pub fn measures() -> Vec<Measure> {
         Measure::new("put_mean_us", Kind::Int, |report| report.measurements.put_mean_us.into()),
         Measure::new("ring_change_us", Kind::Int, |report| report.measurements.ring_change_us.into()),
         Measure::new(SETTLE_NEEDED, Kind::Int, |report| report.measurements.settle_needed_us.into()),
+        // Only the plan knows the command.
+        Measure::new(REPLAY, Kind::Text, |_| Cell::Null),
     ]);
     all
 }

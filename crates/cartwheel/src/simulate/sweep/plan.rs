@@ -127,9 +127,13 @@ impl Plan {
         row.push(count(run));
         row.extend(self.settings[combination].iter().cloned());
         row.push(count(seed));
-        row.extend(self.measures.iter().map(|measure| measure.cell(&report)));
-        // The table must not depend on the folders of one machine.
-        row.push(self.replay_command(run, |path| path.file_name().map_or(path, Path::new)).into());
+        row.extend(self.measures.iter().map(|measure| match &*measure.column.name {
+            // The table must not depend on the folders of one machine.
+            super::measure::REPLAY => {
+                self.replay_command(run, |path| path.file_name().map_or(path, Path::new)).into()
+            }
+            _ => measure.cell(&report),
+        }));
         Some(row)
     }
 
@@ -209,7 +213,6 @@ fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measur
     columns.extend(has_several_files.then(|| Column::new(SCENARIO, Kind::Text)));
     columns.push(Column::new("seed", Kind::Int));
     columns.extend(measures.iter().map(|measure| measure.column.clone()));
-    columns.push(Column::new(super::measure::REPLAY, Kind::Text));
     columns
 }
 

@@ -50,7 +50,7 @@ impl Situation {
         for (number, copies) in self.keys.iter().take(LINES_MAX).enumerate() {
             let label = if number == 0 { "keys" } else { "" };
             let held = join(copies.copies.iter().map(|(node, held)| format!("{node} {held}")), ", ");
-            let agrees = if copies.agrees { "homes agree" } else { "homes DIFFER" };
+            let agrees = if copies.agrees { "homes agree" } else { "homes DIFFER, or one lacks it" };
             writeln!(f, "{label:<13} {}: {agrees}; {}", copies.key, held)?;
         }
         cut(f, self.keys.len())
@@ -59,7 +59,7 @@ impl Situation {
     fn messages(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let about = if self.key.is_some() { " about it" } else { "" };
         if self.under_way.is_empty() {
-            return writeln!(f, "\nunder way     nothing{about}");
+            return writeln!(f, "\nunder way     no message{about}");
         }
         let count = self.under_way.len();
         let plural = if count == 1 { "" } else { "s" };
@@ -97,6 +97,10 @@ impl fmt::Display for NodeState {
             (false, _, 0) => "not started yet".to_owned(),
             (false, ..) => format!("permanently gone since {since}"),
             (true, true, boot) => format!("up since {since}, boot {boot}"),
+            (true, false, 0) => format!("DOWN since {since}; its disk is new and empty"),
+            (true, false, boot) if record.is_none() && hints.is_empty() => {
+                format!("DOWN since {since}, boot {boot}")
+            }
             (true, false, boot) => format!("DOWN since {since}; its disk, boot {boot}:"),
         };
         writeln!(f, "{node:<4} {role}{state}")?;
