@@ -34,7 +34,7 @@ const EXAMPLE: &str = r#"A scenario file states only what matters. Every line of
   w = 2             # likewise n and r
   [network]
   latency = "5ms"
-  [workload.cart]   # or registers, counters, data_types, ycsb
+  [workload.cart]   # or registers, data_types (of = "set"), ycsb (mix = "a")
   clients = 5
   think = "50ms"    # or rate = 100, per second
   [[fault]]

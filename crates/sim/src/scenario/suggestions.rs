@@ -12,7 +12,11 @@ const SECTIONS: [&str; 9] =
 const SIMILARITY_MIN: f64 = 0.6;
 
 /// Words of other systems, each with ours.
-const SYNONYMS: [(&str, &str); 14] = [
+const SYNONYMS: [(&str, &str); 18] = [
+    ("type", "of"),
+    ("kind", "of"),
+    ("workload", "mix"),
+    ("delay", "factor"),
     ("replicas", "n"),
     ("replication_factor", "n"),
     ("n_val", "n"),

@@ -42,7 +42,7 @@ pub fn example(report: &Report) -> Option<String> {
 pub fn exemptions(judgement: &Judgement) -> Option<String> {
     let cases: u64 = judgement.exemptions.values().sum();
     let text = format!(
-        "{} to the guarantees; --details explains",
+        "{}; --details lists the exemptions",
         plural(cases, "documented exception", "documented exceptions")
     );
     (cases > 0).then(|| row("allowed", text))
