@@ -13,7 +13,7 @@ pub enum Feature {
     /// Tombstones can be retained, and a stale disk is merged if it is more recent than all tombstones that
     /// were reaped.
     RetainedTombstones,
-    /// Members grant leases, data types have attempt entries, and a counter can temporarily remember more
+    /// Members can be asked who is behind, data types have attempt entries, and a counter can remember more
     /// request IDs.
     Leases,
     /// A member whose leave was cancelled stays.
