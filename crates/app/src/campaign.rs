@@ -109,6 +109,7 @@ pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<F
         ));
     }
     let campaign = Campaign::new(subject, settings, &settings.scenario)?;
+    warn_of_ignored_keys(&settings.scenario);
     if let Some(seed) = seed {
         return campaign.progress.during(|| campaign.search(&Plan::only(seed)));
     }
@@ -117,6 +118,16 @@ pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<F
     let mut summary = campaign.progress.during(|| campaign.search(&plan))?;
     summary.saved = saved;
     Ok(summary)
+}
+
+/// Names the keys of a user's scenario file that only the built-in workloads use.
+fn warn_of_ignored_keys(path: &Path) {
+    let Ok(text) = std::fs::read_to_string(path) else { return };
+    let ignored = Scenario::parse("scenario", &text).map(|file| file.keys_ignored_by_applications());
+    if let Ok(keys @ [_, ..]) = ignored.as_deref() {
+        let keys = keys.join(", ");
+        progress::print(&format!("warning: {}: without effect on an application: {keys}", path.display()));
+    }
 }
 
 /// Reruns this test's saved failures, and returns their number if they all pass.

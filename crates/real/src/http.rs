@@ -134,8 +134,10 @@ fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Byte
         .uri(format!("{path}?{}", query.join("&")))
         .header(HOST, node.to_string())
         .header(ACCEPT, "multipart/mixed, */*;q=0.5")
-        .header(CONTENT_TYPE, "application/octet-stream")
-        .header("x-cartwheel-request-id", format!("{:032x}", ask.request.0));
+        .header(CONTENT_TYPE, "application/octet-stream");
+    if !ask.request.is_anonymous() {
+        request = request.header("x-cartwheel-request-id", format!("{:032x}", ask.request.0));
+    }
     if let Some(context) = context {
         request = request.header(VCLOCK, context);
     }

@@ -16,6 +16,15 @@ const REAL_KEYS: [&str; 6] = [
     "digest_reply_bytes_min",
 ];
 
+/// The sections that an application uses only in part or not at all, each with the keys that it uses.
+const PARTLY_USED: [(&str, &[&str]); 5] = [
+    ("workload", &["clients", "think", "rate", "rate_changes"]),
+    ("expect", &["lost_writes_max", "diverged_keys_max"]),
+    ("visit", &[]),
+    ("listing", &[]),
+    ("judge_every", &[]),
+];
+
 /// An `[[app_visit]]` section: one action of an application's client. If the client is still busy at that
 /// time, the visit starts as soon as it is free.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +70,30 @@ impl Scenario {
         Ok(scenario.for_application())
     }
 
+    /// Returns the keys that differ from their defaults, but have no effect on an application.
+    pub fn keys_ignored_by_applications(&self) -> Vec<String> {
+        let unseeded = Self { seed: None, ..self.clone() };
+        let file: toml::Table = unseeded.to_file().parse().expect("a scenario is written as TOML");
+        let kind = &self.workload.kind;
+        let mut ignored = Vec::new();
+        for (section, used) in PARTLY_USED {
+            match file.get(section) {
+                Some(toml::Value::Table(values)) if !used.is_empty() => {
+                    let of_kind = values.get(kind.name()).and_then(toml::Value::as_table);
+                    for key in values.keys().chain(of_kind.into_iter().flat_map(toml::Table::keys)) {
+                        // Every file is written with its number of keys.
+                        if !used.contains(&&**key) && key != kind.name() && key != kind.keys_name() {
+                            ignored.push(format!("{section}.{key}"));
+                        }
+                    }
+                }
+                Some(_) => ignored.push(section.to_owned()),
+                None => {}
+            }
+        }
+        ignored
+    }
+
     /// Returns text that [`Self::parse_for_application`] parses back into this scenario.
     pub fn to_file_for_application(&self) -> String {
         self.text(&self.default_values(&REAL_KEYS))
@@ -78,5 +111,22 @@ impl Scenario {
         let expect = ExpectSpec { lost_writes_max, diverged_keys_max, ..ExpectSpec::default() };
         // An application can send an old context at any time, so the run must remember all writes.
         Self { visit: Vec::new(), listing: None, museum: None, judge_every: Span::default(), expect, ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_without_an_effect_on_an_application_are_named() {
+        let ignored = |text| Scenario::parse("a.toml", text).unwrap().keys_ignored_by_applications();
+        assert_eq!(ignored("cluster.w = 1\nworkload.cart = { clients = 2, carts = 1, rate = 5 }"), [""; 0]);
+        let text = "workload.value_bytes = 900\nworkload.cart.delete = 0.5\nexpect.availability_min = 0.5\n\
+                    listing.every = '1s'";
+        assert_eq!(
+            ignored(text),
+            ["workload.value_bytes", "workload.delete", "expect.availability_min", "listing"]
+        );
     }
 }
