@@ -4,15 +4,18 @@ mod bucket;
 mod doubts;
 mod export;
 mod export_file;
+mod from_backup;
 mod get;
 mod import;
+mod input;
 pub mod names;
 mod object;
 mod pages;
+mod plain;
 mod replicas;
 mod write;
 
-use crate::common::access;
+use crate::common::access::Connected;
 use crate::common::client::run_command;
 use crate::common::output::CommandResult;
 
@@ -24,19 +27,19 @@ pub enum Command {
     ///
     /// Exit status: 0 for a single value, 1 if the request failed, 2 on bad input, 3 if the key has no value,
     /// 4 if it has siblings.
-    Get(Args<get::Args>),
+    Get(Connected<get::Args>),
     /// Write a value to a key.
     ///
     /// Replaces the key's current value, including its metadata and index entries.
-    Put(Args<write::PutArgs>),
+    Put(Connected<write::PutArgs>),
     /// Delete a key.
     ///
     /// Exits with status 3 if the key had no value.
-    Delete(Args<write::DeleteArgs>),
+    Delete(Connected<write::DeleteArgs>),
     /// List the keys in a bucket, in sorted order.
-    Keys(Args<bucket::KeysArgs>),
+    Keys(Connected<bucket::KeysArgs>),
     /// List, measure or delete buckets.
-    Bucket(Args<bucket::Args>),
+    Bucket(Connected<bucket::Args>),
     /// Show a key on each of its replicas: versions, vector clocks, hints and differences.
     ///
     /// This command is read-only and does not trigger read repair. It requires permission to get the key.
@@ -45,50 +48,45 @@ pub enum Command {
     Object(replicas::Args),
     /// Export a bucket, a bucket type or the whole cluster to a file.
     ///
-    /// The export includes siblings, data types, indexes and properties.
-    Export(Args<export::Args>),
-    /// Import an export file into a cluster.
+    /// The export includes siblings, data types, indexes and properties. With --format jsonl or csv, it has
+    /// only the values, in a form that other programs can read.
+    Export(Connected<export::Args>),
+    /// Import an export or plain data into a cluster, or roll keys back to a file's values.
     ///
-    /// The file is merged with the existing data, so it is safe to repeat an import.
+    /// An export is merged with the existing data. Plain data (CSV or JSON Lines, with the columns `key` and
+    /// `value`) replaces the values of its keys. Repeating an import makes no siblings.
     ///
-    /// Exit status: 0 if the whole file was merged, 1 on a cluster error, 2 if the file contains an invalid
-    /// line.
-    Import(Args<import::Args>),
-}
-
-#[derive(clap::Args)]
-#[group(skip)]
-pub struct Args<T: clap::Args> {
-    #[command(flatten)]
-    own: T,
-    /// Print the result as JSON.
-    #[arg(long, global = true)]
-    json: bool,
-    #[command(flatten, next_help_heading = "Connection")]
-    access: access::Args,
+    /// Exit status: 0 if the whole file was imported, 1 on a cluster error or if a key failed, 2 if the file
+    /// contains an invalid line.
+    Import(Connected<import::Args>),
 }
 
 pub fn run(command: Command) -> CommandResult {
     Ok(match command {
-        Command::Get(Args { own, json, access }) => run_command(get::run(&access.client()?, &own, json)),
-        Command::Put(Args { own, json, access }) => {
+        Command::Get(Connected { own, json, access }) => run_command(get::run(&access.client()?, &own, json)),
+        Command::Put(Connected { own, json, access }) => {
             run_command(write::put(&access.client()?, &own, own.value()?, json))
         }
-        Command::Delete(Args { own, json, access }) => {
+        Command::Delete(Connected { own, json, access }) => {
             run_command(write::delete(&access.client()?, &own, json))
         }
-        Command::Keys(Args { own, json, access }) => run_command(bucket::keys(&access.client()?, own, json)),
-        Command::Bucket(Args { own, json, access }) => {
+        Command::Keys(Connected { own, json, access }) => {
+            run_command(bucket::keys(&access.client()?, own, json))
+        }
+        Command::Bucket(Connected { own, json, access }) => {
             let client = access.client()?;
             own.check_can_confirm()?;
             run_command(bucket::run(&client, own, json))
         }
         Command::Object(args) => replicas::run(&args)?,
-        Command::Export(Args { own, json, access }) => {
-            run_command(export::run(&access.client()?, export_file::Writer::create(&own.file)?, own, json))
+        Command::Export(Connected { own, json, access }) => {
+            let client = own.from_backup.is_empty().then(|| access.client()).transpose()?;
+            own.from_backup.iter().try_for_each(|dir| from_backup::check_paths(dir, &own.file))?;
+            let file = export_file::Writer::create(&own.file, own.format)?;
+            run_command(export::run(client.as_ref(), file, &own, json))
         }
-        Command::Import(Args { own, json, access }) => {
-            run_command(import::run(&access.client()?, &own, export_file::Reader::open(&own.file)?, json))
+        Command::Import(Connected { own, json, access }) => {
+            run_command(import::run(&access.client()?, &own, input::Input::open(&own.file)?, json))
         }
     })
 }

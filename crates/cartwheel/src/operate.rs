@@ -30,13 +30,12 @@ pub enum Command {
     Cluster(cluster::Args),
     /// Manage bucket types, users and members with `riak admin` syntax.
     Admin(admin::Args),
-    /// Verify backups taken with `cartwheel cluster backup`.
+    /// Create, verify, list and prune backups.
     #[command(subcommand)]
     Backup(backup::Command),
     /// Restore a node's data from a backup.
-    ///
-    /// Copies a backup taken with `cartwheel cluster backup` into the node's data directory. The node must be
-    /// stopped and must not have any data. A backup with missing or damaged files is rejected.
+    /// Copies the node's part of a backup into its data directory. The node must be stopped and must not have
+    /// any data. A backup with missing or damaged files is rejected.
     ///
     /// You do not need a backup to recover a single node of a running cluster: start it with an empty disk
     /// and it fetches its data from the other nodes.

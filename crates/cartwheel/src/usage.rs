@@ -37,9 +37,7 @@ fn intended_command(error: &Error) -> Option<String> {
     match parent.to_str()? {
         "sim" if is_argument => Some(format!("sim run {}", quoted(word))),
         "config" if is_file => Some(format!("config check {}", quoted(word))),
-        "backup" if is_file => Some(format!("backup verify {}", quoted(word))),
-        // The word is not repeated, because `list` is more likely a guessed command than a name.
-        "backup" if is_argument => Some("cluster backup NAME --all".to_owned()),
+        "backup" if is_argument => Some("backup create DIR".to_owned()),
         "version" => Some("--version".to_owned()),
         "run" => Some("sim run SCENARIO".to_owned()),
         "set" => Some("put BUCKET KEY VALUE".to_owned()),

@@ -1,5 +1,6 @@
 //! Operator requests and the reports they return. The routes are in `http`.
 
+pub mod backups;
 pub mod capacity;
 pub(crate) mod cluster;
 pub mod data;

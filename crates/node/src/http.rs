@@ -2,6 +2,7 @@
 //! see `admin`).
 
 mod admin;
+mod backups;
 mod body;
 mod data;
 mod half_closed;

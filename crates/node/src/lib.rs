@@ -31,6 +31,7 @@ mod server;
 mod sync;
 mod tls;
 
+pub use admin::backups;
 pub use admin::capacity;
 pub use admin::cluster::{
     AdminAnswer, AdminError, BalanceReport, CancelRequest, ChangeKind, ChangeReport, ClusterReport,
@@ -44,7 +45,7 @@ pub use admin::report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
 pub use admin::types::{TypeReport, TypeRequest};
-pub use cartwheel_store::{LOG_FILTER, Novelty, VerifiedBackup, create_private_directory};
+pub use cartwheel_store::{LOG_FILTER, Novelty, create_private_directory};
 pub use config::endpoint::Endpoint;
 pub use config::{
     ClientTls, ConfigError, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting,
@@ -53,9 +54,7 @@ pub use config::{
 pub use error::FileError;
 pub use health::{CheckReport, CheckState, HealthReport};
 pub use lifecycle::degraded;
-pub use lifecycle::restore::{
-    RestoreError, RestoreTarget, preview_read_back, read_back, restore, verify_backup,
-};
+pub use lifecycle::restore::{RestoreError, RestoreTarget, preview_read_back, read_back, restore};
 pub use lifecycle::start::{RunError, RunningNode, StartError, check_files, rebuild, set_aside, start};
 pub use metrics::MemoryReport;
 pub use metrics::counters::Counters;

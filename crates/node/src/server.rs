@@ -6,7 +6,6 @@ pub(crate) mod flight;
 mod health;
 mod inquiries;
 mod listings;
-mod own_props;
 mod plans;
 mod standstill;
 mod types;
@@ -289,7 +288,11 @@ impl Server {
             NodeRequest::Props(owner, answer) => drop(answer.send(self.props_of(&owner))),
             NodeRequest::Metadata(answer) => drop(answer.send(self.node.status().cluster().metadata.clone())),
             NodeRequest::Types(answer) => drop(answer.send(self.type_reports())),
-            NodeRequest::OwnProps(answer) => drop(answer.send(self.own_props())),
+            NodeRequest::OwnProps(answer) => {
+                let status = self.node.status();
+                let defaults = status.effective_props_of_type(Key::DEFAULT_TYPE);
+                drop(answer.send(crate::data::own_props(status.cluster(), &defaults)));
+            }
             NodeRequest::ImportTargets(keys, answer) => {
                 let status = self.node.status();
                 drop(answer.send(keys.iter().map(|key| status.import_target(key, self.now)).collect()));

@@ -1,5 +1,6 @@
 //! Riak's names and error texts for data types, shared by both APIs.
 
+pub mod edit;
 pub mod json;
 mod operation_json;
 

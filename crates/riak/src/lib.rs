@@ -13,7 +13,7 @@
 //! libraries depend on them.
 
 pub mod content;
-mod datatype;
+pub mod datatype;
 mod error_code;
 mod estimate;
 pub mod http;

@@ -10,6 +10,10 @@
 //! its disk still has more free space than the store requires. It also fails soon after the store closes or
 //! fails, because it keeps the directory locked while it runs.
 
+pub mod catalog;
+pub mod download;
+mod pages;
+
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -53,6 +57,8 @@ pub enum BackupError {
     Damaged,
     #[error("the store is closed, or has failed")]
     Closed,
+    #[error("the node has restarted since the backup began")]
+    Restarted,
     #[error("cannot copy to {}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
     #[error("cannot copy to {}: {source}", path.display())]
@@ -74,7 +80,13 @@ impl Engine {
             return Err(BackupError::Exists { path: to.to_owned(), is_own });
         }
         let partial = with_suffix(to, PARTIAL);
+        let began = std::time::SystemTime::now();
         let copied = self.copy_via(&partial, to);
+        if copied.is_ok()
+            && let Err(error) = self.record_backup(began)
+        {
+            tracing::warn!(%error, "could not record the time of the backup");
+        }
         if copied.is_err()
             && let Err(error) = remove_directory(&partial)
         {

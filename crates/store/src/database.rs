@@ -47,6 +47,7 @@ pub use self::lsm::{KeyRange, LOG_FILTER, Slice};
 use self::memory::{ActiveSnapshots, Garbage, Generation};
 pub use self::reading::Remains;
 use self::removals::{Header, Removal, Removals};
+pub use self::removals::{with_checksum, without_checksum};
 use self::snapshot::View;
 pub use self::snapshot::{Entries, Snapshot, Writes, end_of_prefix};
 use self::sweep::Sweeps;
@@ -132,8 +133,26 @@ impl Builder {
         Ok(Self { path: path.to_owned(), trees, slack: files.slack })
     }
 
-    /// Writes `entries`, which must be sorted by key, straight to the tables of an empty keyspace, bypassing
-    /// the journal and memory.
+    /// Continues with the tables that an interrupted builder has added.
+    pub fn resume(path: &Path) -> Result<Self, EngineError> {
+        // Only `finish` creates files next to the trees.
+        for entry in fs::read_dir(path)? {
+            let file = entry?.path();
+            if file.is_file() {
+                fs::remove_file(file)?;
+            }
+        }
+        let files = Caches::for_scans();
+        let trees = try_each(|keyspace| files.open(&path.join(keyspace.name())))?;
+        Ok(Self { path: path.to_owned(), trees, slack: files.slack })
+    }
+
+    pub fn last_key(&self, keyspace: Keyspace) -> Option<Slice> {
+        self.trees[keyspace as usize].last_key()
+    }
+
+    /// Writes `entries` straight to the tables of a keyspace, bypassing the journal and memory. They must be
+    /// sorted by key, and follow all earlier ones.
     pub fn add(
         &mut self,
         keyspace: Keyspace,

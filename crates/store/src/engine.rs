@@ -74,6 +74,9 @@ const COMMITS: &str = "commits";
 /// The `meta` entry with the store ID assigned by the last repair.
 const REPAIRED: &str = "repaired";
 
+/// The `meta` entry of a backup that has only the records.
+const UNINDEXED: &str = "unindexed";
+
 pub struct Engine {
     indexing: Indexing,
     pub db: Database,
@@ -185,6 +188,18 @@ pub fn change_owner(dir: &Path, identity: &Identity, store: StoreId) -> Result<(
     let path = directory(dir);
     let write = || Database::open(&path)?.0.write(owner_entries(identity, store));
     write().map_err(OpenError::engine(&path))
+}
+
+/// Returns the sorted `meta` entries of an engine that has records, but no indexes yet.
+pub fn meta_without_indexes(identity: &Identity, store: StoreId, commits: &[u8]) -> Vec<(Slice, u64, Slice)> {
+    let mut batch = owner_entries(identity, store);
+    batch.insert(Keyspace::Meta, COMMITS, commits);
+    batch.insert(Keyspace::Meta, UNINDEXED, []);
+    let changes = batch.changes().iter();
+    let mut entries: Vec<_> =
+        changes.filter_map(|change| Some((change.key.clone(), 1, change.value.clone()?))).collect();
+    entries.sort();
+    entries
 }
 
 fn initial_entries(identity: &Identity, store: StoreId) -> Batch {
@@ -535,7 +550,7 @@ fn partition_range(partition: Partition, partitions: u32) -> KeyRange {
     token_range(first, last)
 }
 
-fn token_range(Token(first): Token, Token(last): Token) -> KeyRange {
+pub fn token_range(Token(first): Token, Token(last): Token) -> KeyRange {
     let bytes = |token: u64| token.to_be_bytes().to_vec();
     let end = last.checked_add(1).map_or(Bound::Unbounded, |end| Bound::Excluded(bytes(end)));
     (Bound::Included(bytes(first)), end)

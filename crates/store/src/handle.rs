@@ -1,26 +1,24 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::mpsc::{self, SendError, Sender};
-use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 
-use cartwheel_core::Key;
-use cartwheel_core::internal::{Record, StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{StorageError, Ticket};
 
-use crate::backup::{Backup, BackupError};
 use crate::boot::BootFile;
 use crate::cancellations::Cancellations;
 use crate::committer::{Committer, QueuedUpdate};
-use crate::database::{DiskUsage, Gaps};
-use crate::engine::{Engine, PartitionStats, TreeBuilder};
+use crate::database::Gaps;
+use crate::engine::{Engine, TreeBuilder};
 use crate::error::CloseError;
+use crate::inspector::Inspector;
 use crate::open::OpenedStore;
 use crate::reader;
-use crate::scrub::{self, ScrubProgress};
-use crate::trees::KeyCounts;
+use crate::scrub::{self};
 use crate::worker::{Job, Worker, WorkerState};
 
 pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;
@@ -43,61 +41,6 @@ pub struct StoreHandle {
     cancellations: Arc<Cancellations>,
     engine: Arc<Engine>,
     boot: BootFile,
-}
-
-/// A handle for reading statistics and making backups of a running store, bypassing the core. It does not
-/// keep the store open: once the store is closed, it returns only errors.
-#[derive(Clone)]
-pub struct Inspector(Weak<Engine>);
-
-impl Inspector {
-    /// Returns the statistics of each partition, in order. Blocks while it reads the entire store.
-    pub fn partition_stats(&self) -> Result<Vec<PartitionStats>, StorageError> {
-        self.0.upgrade().ok_or(StorageError::Failed)?.partition_stats()
-    }
-
-    /// Reads a record, blocking until it is available. The record may not be durable yet.
-    pub fn record(&self, key: &Key) -> Result<Option<Record>, StorageError> {
-        self.0.upgrade().ok_or(StorageError::Failed)?.read(key)
-    }
-
-    /// Returns the key counts without reading the disk, or `None` until the store has built its Merkle trees.
-    pub fn key_counts(&self) -> Option<KeyCounts> {
-        self.0.upgrade()?.key_counts()
-    }
-
-    /// Copies the store to the directory `to`, blocking until it is done. The directory must not exist, and
-    /// its name must not end in `.partial`. The copy is a data directory in the state that a crash would
-    /// leave.
-    pub fn back_up(&self, to: &Path) -> Result<Backup, BackupError> {
-        self.0.upgrade().ok_or(BackupError::Closed)?.back_up(to)
-    }
-
-    /// Returns the disk usage and scrub progress, or `None` if the store is closed.
-    pub fn health(&self) -> Option<(DiskUsage, ScrubProgress)> {
-        self.0.upgrade().map(|engine| (engine.db.usage(), engine.scrub.progress()))
-    }
-
-    /// Checks that the store's files are still at their paths, which an idle store does not notice by itself.
-    /// Blocks on the disk. [`StoreHandle::displaced_path`] has the result.
-    pub fn check_in_place(&self) {
-        if let Some(engine) = self.0.upgrade() {
-            // Any other error is reported by the next sync.
-            _ = engine.check_in_place();
-        }
-    }
-
-    /// Starts a scrub and returns its number, or `None` if the store is closed. A store that is run step by
-    /// step has no scrub thread.
-    pub fn scrub(&self) -> Option<u64> {
-        self.0.upgrade().map(|engine| engine.scrub.request())
-    }
-
-    /// Starts a compaction, which drops all deleted and overwritten values. Returns its number, or `None` if
-    /// the store is closed.
-    pub fn compact(&self) -> Option<u64> {
-        self.0.upgrade().map(|engine| engine.db.request_compaction())
-    }
 }
 
 struct Queues {

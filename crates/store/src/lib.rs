@@ -43,6 +43,7 @@ mod fault;
 mod file_system;
 mod handle;
 mod identity;
+mod inspector;
 mod lock;
 mod open;
 mod permissions;
@@ -63,6 +64,8 @@ mod verify;
 mod worker;
 mod yielding;
 
+pub use backup::catalog::{StoredBackup, size_of_tree};
+pub use backup::download::{Download, DownloadError};
 pub use backup::{Backup, BackupError};
 pub use committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX};
 pub use database::{DiskUsage, EngineError, LOG_FILTER};
@@ -70,8 +73,10 @@ pub use engine::{Indexing, PartitionStats};
 pub use error::{CloseError, OpenError};
 #[doc(hidden)]
 pub use fault::Faults;
-pub use handle::{Inspector, StoreHandle};
+pub use file_system::{remove_directory, replace as replace_file};
+pub use handle::StoreHandle;
 pub use identity::Identity;
+pub use inspector::Inspector;
 pub use open::{OpenedStore, Store};
 pub use permissions::create_private_directory;
 pub use read_back::{Novelty, ReadBackError};

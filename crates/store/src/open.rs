@@ -83,10 +83,7 @@ impl Store {
             let store = create(dir, identity, cluster.is_some())?;
             (Engine::open(dir, lock, indexing)?, store)
         };
-        if engine.db.needs_reindex() {
-            let rebuilt = engine.rebuild_indexes(&[ALL_TOKENS]).and_then(|()| engine.db.finish_reindex());
-            rebuilt.map_err(OpenError::engine(engine.path()))?;
-        }
+        engine.build_missing_indexes().map_err(OpenError::engine(engine.path()))?;
         if let Some(cluster) = &cluster {
             adopt_cluster(&engine, cluster);
         }

@@ -1,6 +1,9 @@
-//! Offline verification that a backup is complete and undamaged.
+//! Verifying and reading a backup without restoring it.
 
 use std::path::Path;
+
+use bytes::Bytes;
+use cartwheel_core::internal::Record;
 
 use crate::boot::BootFile;
 use crate::database::{Database, EngineError, format_1};
@@ -46,6 +49,27 @@ impl Store {
         };
         checked.map_err(|source| OpenError::Engine { path, source: Box::new(source) })?;
         Ok(verified)
+    }
+
+    /// Returns the records of `backup` with their disk keys, in order. A record that was already damaged when
+    /// the backup was made is `None`. A format 1 backup is first converted at a path from `scratch`.
+    pub fn read_backup(
+        backup: &Path,
+        scratch: &mut dyn FnMut() -> std::io::Result<std::path::PathBuf>,
+    ) -> Result<impl Iterator<Item = Result<(Bytes, Option<Record>), EngineError>> + use<>, EngineError> {
+        let mut path = engine::directory(backup);
+        if format_1::exists(&path) {
+            let converted = scratch()?;
+            if !format_1::convert(&path, &converted)? {
+                return Err(EngineError::damaged(&path, "its journal has lost data"));
+            }
+            path = converted;
+        }
+        Ok(Database::checked_records(&path)?.map(|entry| {
+            let (disk_key, _, encoded) = entry?;
+            let record = decode_with_checksum(&disk_key, &encoded.into()).ok();
+            Ok((disk_key.into(), record))
+        }))
     }
 }
 

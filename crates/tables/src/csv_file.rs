@@ -6,7 +6,7 @@ mod utf8_stream;
 use std::fs::File;
 use std::io;
 
-pub(crate) use self::reader::Reader;
+pub use self::reader::Reader;
 use crate::frame::{Cell, Column, text};
 
 pub struct Writer(csv::Writer<File>);
@@ -25,6 +25,13 @@ impl Writer {
     pub fn finish(mut self) -> io::Result<()> {
         self.0.flush()
     }
+}
+
+/// Returns one row as [`Writer`] would write it.
+pub fn line(cells: impl IntoIterator<Item = String>) -> Vec<u8> {
+    let mut writer = csv::WriterBuilder::new().buffer_capacity(256).from_writer(Vec::new());
+    writer.write_record(cells.into_iter().map(guarded)).expect("writing to memory cannot fail");
+    writer.into_inner().expect("writing to memory cannot fail")
 }
 
 /// Guards against formula injection with a leading apostrophe, which makes spreadsheets treat a cell as text.

@@ -41,6 +41,19 @@ pub struct Args {
     key: Option<PathBuf>,
 }
 
+// A command's own arguments, with those of all commands that talk to a cluster.
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct Connected<T: clap::Args> {
+    /// Print the result as JSON.
+    #[arg(long, global = true, display_order = 100)]
+    pub json: bool,
+    #[command(flatten)]
+    pub own: T,
+    #[command(flatten, next_help_heading = "Connection")]
+    pub access: Args,
+}
+
 impl Args {
     /// Returns a client that authenticates as `--user`, if given. Fails if a file is invalid or a password
     /// would be sent without TLS.

@@ -1,4 +1,4 @@
-//! An HTTP client for one node. Each request uses a new connection.
+//! An HTTP client for one node. Except in downloads, each request uses a new connection.
 
 use std::fmt;
 use std::io::{ErrorKind, Write};
@@ -237,10 +237,48 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Response<Bytes>, NoResponse> {
+        self.send_on(&mut self.open().await?, method, path, headers, body).await
+    }
+
+    /// Requests a page of a download over a `kept` connection, which is replaced if the node has closed it.
+    pub async fn download(
+        &self,
+        kept: &mut Option<Connection>,
+        path: &str,
+        request: &impl Serialize,
+    ) -> Result<Bytes, String> {
+        let headers = [(CONTENT_TYPE.as_str(), "application/json")];
+        loop {
+            let is_reused = kept.is_some();
+            let connection = match kept {
+                Some(connection) => connection,
+                None => kept.insert(self.open().await?),
+            };
+            match self.send_on(connection, Method::POST, path, &headers, to_json(request)).await {
+                Ok(response) if response.status().is_success() => return Ok(response.into_body()),
+                Ok(response) => return Err(self.failure(&response)),
+                Err(_) if is_reused => *kept = None,
+                Err(failure) => return Err(failure.into()),
+            }
+        }
+    }
+
+    async fn open(&self) -> Result<Connection, NoResponse> {
         let stream = timeout(CONNECT_TIMEOUT.min(self.response_timeout), self.connect()).await;
         let stream = stream.unwrap_or_else(|_| Err(self.unsent("cannot connect: timed out")))?;
+        Connection::new(stream).await.map_err(|error| self.unsent(&format!("connection lost: {error}")))
+    }
+
+    async fn send_on(
+        &self,
+        connection: &mut Connection,
+        method: Method,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<Response<Bytes>, NoResponse> {
         let time_max = self.response_timeout;
-        let result = timeout(time_max, self.exchange(stream, method, path, headers, body)).await;
+        let result = timeout(time_max, self.exchange(connection, method, path, headers, body)).await;
         let result = result.unwrap_or_else(|_| Err(format!("no response within {} s", time_max.as_secs())));
         result.map_err(|why| NoResponse { is_sent: true, ..self.unsent(&why) })
     }
@@ -314,7 +352,7 @@ impl Client {
 
     async fn exchange(
         &self,
-        stream: Stream,
+        connection: &mut Connection,
         method: Method,
         path: &str,
         headers: &[(&str, &str)],
@@ -328,8 +366,7 @@ impl Client {
             request = request.header(AUTHORIZATION, credentials);
         }
         let request = request.body(body).map_err(|error| error.to_string())?;
-        let response = async { Connection::new(stream).await?.send(request, RESPONSE_BYTES_MAX).await };
-        response.await.map_err(|error| match error {
+        connection.send(request, RESPONSE_BYTES_MAX).await.map_err(|error| match error {
             Error::NoResponse(error) if error.is_parse() => {
                 "not an HTTP port; it may be the node's protocol buffers port, or need https://".to_owned()
             }

@@ -25,6 +25,13 @@ pub struct NodeSurvey {
     pub report: Option<Report>,
 }
 
+impl NodeSurvey {
+    /// Returns a client for this member with the credentials of `client`, or the reason why it is silent.
+    pub fn client(&self, client: &Client) -> Result<Client, String> {
+        self.silent.clone().map_or_else(|| client.other_node(self.http.as_deref().unwrap_or_default()), Err)
+    }
+}
+
 pub async fn survey(client: &Client) -> Result<Survey, String> {
     let cluster = client.cluster().await?;
     let present =

@@ -1,16 +1,20 @@
 //! `cartwheel export` writes buckets to a file.
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use cartwheel_node::data::{KeyLine, PageRequest, PropsLine, UserBytes};
-use indicatif::HumanBytes;
+use cartwheel_core::Key;
+use cartwheel_node::data::{KeyLine, PropsLine, UserBytes};
+use indicatif::{HumanBytes, ProgressBar};
 use serde::Serialize;
 
 use super::doubts;
 use super::export_file::{Writer, is_standard_stream};
-use super::names::{Bucket, NameArgs, Reading, bucket_name, name};
-use super::pages::Pages;
+use super::from_backup::MergedBackup;
+use super::names::{NameArgs, Reading, bucket_name, name};
+use super::pages::{self, Pages, Scope};
+use super::plain::Format;
 use crate::common::client::Client;
 use crate::common::output::{counted, print_line, print_progress, spinner, to_json};
 use crate::common::signals::stop_signal;
@@ -20,6 +24,13 @@ use crate::common::signals::stop_signal;
 pub struct Args {
     /// File to write, or `-` for standard output. The file is readable only by its owner.
     pub file: PathBuf,
+    /// Format to write. The default is csv if FILE ends in .csv, and export otherwise.
+    #[arg(long)]
+    pub format: Option<Format>,
+    /// Read this backup instead of a cluster. For backups from `cluster backup`, repeat the option for each
+    /// member, or give a folder that contains them all.
+    #[arg(long, value_name = "DIR")]
+    pub from_backup: Vec<PathBuf>,
     /// Only export this bucket (BUCKET or TYPE/BUCKET), which must have keys or properties.
     #[arg(long, short, value_parser = name())]
     bucket: Option<UserBytes>,
@@ -46,17 +57,18 @@ struct Exported {
     warnings: Vec<String>,
 }
 
-pub async fn run(client: &Client, file: Writer, mut args: Args, json: bool) -> Result<ExitCode, String> {
+/// `client` is `None` if the keys come from a backup.
+pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool) -> Result<ExitCode, String> {
     let exported = if file.is_temporary() {
         // Without a handler, a signal would leave behind a hidden temporary file that contains user data.
         let stop = stop_signal().map_err(|error| error.to_string())?;
         let exported = tokio::select! {
-            exported = export(client, &mut args, file) => exported,
+            exported = export(client, args, file) => exported,
             () = stop => Err("interrupted".to_owned()),
         };
         exported.map_err(|why| format!("{why}; {} was not written", args.file.display()))?
     } else {
-        export(client, &mut args, file).await?
+        export(client, args, file).await?
     };
     doubts::warn_of_missed_keys(&exported.warnings);
     let Exported { keys, buckets, types, bytes, .. } = exported;
@@ -77,56 +89,115 @@ pub async fn run(client: &Client, file: Writer, mut args: Args, json: bool) -> R
     Ok(ExitCode::SUCCESS)
 }
 
-async fn export(client: &Client, args: &mut Args, mut file: Writer) -> Result<Exported, String> {
-    let names = NameArgs { bucket_type: args.bucket_type.clone(), reading: args.names };
-    let only_type = match &mut args.bucket {
-        Some(name) => {
-            let found = names.find_bucket(client, name).await;
-            *name = found.name;
-            Some(found.bucket_type)
-        }
-        None => names.find_type(client).await,
+async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Exported, String> {
+    let mut export = Export {
+        file,
+        bar: spinner("{human_pos} keys exported{msg}"),
+        buckets: HashSet::new(),
+        props: Vec::new(),
     };
-    let mut props: Vec<PropsLine> = client.get("/cartwheel/props").await?;
-    props.retain(|line| {
-        only_type.as_ref().is_none_or(|only| line.bucket_type == *only)
-            && (args.bucket.is_none() || line.bucket.is_none() || line.bucket == args.bucket)
-    });
-    let warnings = doubts::doubts_about_listings(client).await;
-    file.begin(&client.cluster().await?.cluster)?;
-    props.iter().try_for_each(|line| file.write(line))?;
-    let types = props.iter().filter(|line| line.bucket.is_none()).count();
-    let needs_keys = args.bucket.is_some() && props.len() == types;
-    let mut exported = Exported { types, warnings, ..Exported::default() };
-    let active = props.into_iter().filter(|line| line.active == Some(true)).map(|line| line.bucket_type);
-    let all_types = || std::iter::once(UserBytes::default_type()).chain(active).collect();
-    let bar = spinner("{human_pos} keys exported{msg}");
-    for bucket_type in only_type.map_or_else(all_types, |only| vec![only]) {
-        let mut buckets = Pages::new(client, "buckets", PageRequest::first(bucket_type.clone(), None));
-        let mut only_bucket = args.bucket.clone().map(|bucket| vec![bucket]);
-        while let Some(names) =
-            if args.bucket.is_some() { only_bucket.take() } else { buckets.next().await? }
-        {
-            for bucket in names {
-                let name = bucket_name(&bucket_type, &bucket);
-                let keys_before = exported.keys;
-                let mut pages = Pages::new(
-                    client,
-                    "export",
-                    PageRequest::first(bucket_type.clone(), Some(bucket.clone())),
-                );
-                while let Some(lines) = pages.next::<Vec<KeyLine>>().await? {
-                    lines.iter().try_for_each(|line| file.write(line))?;
-                    exported.keys += lines.len() as u64;
-                    bar.set_position(exported.keys);
-                    bar.set_message(format!(", {}, at {name}", HumanBytes(file.bytes)));
-                }
-                if needs_keys && exported.keys == 0 {
-                    return Err(Bucket { bucket_type, name: bucket }.no_keys());
-                }
-                exported.buckets += usize::from(exported.keys > keys_before);
+    let names = NameArgs { bucket_type: args.bucket_type.clone(), reading: args.names };
+    let (scope, warnings) = match client {
+        Some(client) => export.read_cluster(client, &names, args.bucket.as_ref()).await?,
+        None => {
+            export.read_backup(MergedBackup::open(&args.from_backup)?, &names, args.bucket.as_ref()).await?
+        }
+    };
+    let keys = export.bar.position();
+    let types = export.props.iter().filter(|line| line.bucket.is_none()).count();
+    if let Some(bucket) = scope.only_bucket()
+        && keys == 0
+        && export.props.len() == types
+    {
+        return Err(if client.is_some() {
+            bucket.no_keys()
+        } else {
+            format!("the backup has no keys in {}", bucket.in_words())
+        });
+    }
+    let types = if export.file.format == Format::Export { types } else { 0 };
+    Ok(Exported { keys, buckets: export.buckets.len(), types, bytes: export.file.finish(keys)?, warnings })
+}
+
+struct Export {
+    file: Writer,
+    /// Also counts the keys.
+    bar: ProgressBar,
+    buckets: HashSet<[UserBytes; 2]>,
+    props: Vec<PropsLine>,
+}
+
+impl Export {
+    /// Returns what the arguments select, and the reasons why keys may be missing.
+    async fn read_cluster(
+        &mut self,
+        client: &Client,
+        names: &NameArgs,
+        bucket: Option<&UserBytes>,
+    ) -> Result<(Scope, Vec<String>), String> {
+        let scope = match bucket {
+            Some(name) => Scope::from(names.find_bucket(client, name).await),
+            None => Scope { bucket_type: names.find_type(client).await, bucket: None },
+        };
+        let props = client.get("/cartwheel/props").await?;
+        let warnings = doubts::doubts_about_listings(client).await;
+        self.begin(&client.cluster().await?.cluster, &scope, props)?;
+        for bucket in pages::buckets(client, &scope).await? {
+            let mut pages = Pages::new(client, "export", bucket.request());
+            while let Some(lines) = pages.next::<Vec<KeyLine>>().await? {
+                lines.into_iter().try_for_each(|line| self.add(line))?;
+                let name = bucket_name(&bucket.bucket_type, &bucket.name);
+                self.bar.set_message(format!(", {}, at {name}", HumanBytes(self.file.bytes)));
             }
         }
+        Ok((scope, warnings))
     }
-    Ok(Exported { bytes: file.finish(exported.keys)?, ..exported })
+
+    /// Like [`Self::read_cluster`], for a backup.
+    async fn read_backup(
+        &mut self,
+        mut backup: MergedBackup,
+        names: &NameArgs,
+        bucket: Option<&UserBytes>,
+    ) -> Result<(Scope, Vec<String>), String> {
+        let props = backup.props();
+        let scope = match bucket {
+            Some(name) => Scope::from(names.bucket_among_types(name, &props)),
+            None => Scope { bucket_type: names.bucket_type.clone(), bucket: None },
+        };
+        if let Some(name) = &scope.bucket_type
+            && name.0 != Key::DEFAULT_TYPE
+            && props.iter().all(|line| line.bucket_type != *name)
+        {
+            return Err(format!("the backup has no bucket type {name}"));
+        }
+        self.begin(&backup.cluster_name, &scope, props)?;
+        let mut percent = 0;
+        while let Some((key, state)) = backup.next()? {
+            if state.is_found() && scope.contains(key.bucket_type(), Some(key.bucket())) {
+                self.add(KeyLine::encode(&key, state).map_err(|error| error.to_string())?)?;
+            }
+            if key.token().0 / (u64::MAX / 100) > percent {
+                percent += 1;
+                self.bar.set_message(format!(", {percent} % of the backup read"));
+            }
+            // Lets a signal interrupt the export.
+            tokio::task::consume_budget().await;
+        }
+        Ok((scope, backup.doubts()))
+    }
+
+    fn begin(&mut self, cluster: &str, scope: &Scope, props: Vec<PropsLine>) -> Result<(), String> {
+        self.props = props;
+        self.props
+            .retain(|line| scope.contains(&line.bucket_type.0, line.bucket.as_ref().map(|name| &name.0[..])));
+        self.file.begin(cluster, scope, &self.props)
+    }
+
+    fn add(&mut self, line: KeyLine) -> Result<(), String> {
+        self.file.write_key(&line)?;
+        self.buckets.insert([line.bucket_type, line.bucket]);
+        self.bar.inc(1);
+        Ok(())
+    }
 }

@@ -2,22 +2,24 @@
 //! and finally the key count.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
+use std::io::{self, BufWriter, Write};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
-use cartwheel_node::data::{KeyLine, LINE_BYTES_MAX, PropsLine};
+use cartwheel_node::data::{KeyLine, PropsLine};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tempfile::TempPath;
 
+use super::input::{Input, json_error};
+use super::pages::Scope;
+use super::plain::{self, Format};
 use crate::common::files::{
     Readers, cannot_write, check_format, directory, is_replaceable, open_in_place, resolve_links,
     temporary_for,
 };
 
 const FORMAT: u64 = 1;
-const HEADER_BYTES_MAX: usize = 64 << 10;
 
 pub fn is_standard_stream(path: &Path) -> bool {
     path.as_os_str() == "-"
@@ -29,15 +31,18 @@ pub struct Writer {
     /// Replaces `path` once it is complete, and is deleted otherwise.
     temporary: Option<TempPath>,
     pub bytes: u64,
+    pub format: Format,
 }
 
 impl Writer {
-    pub fn create(path: &Path) -> Result<Self, String> {
-        check_format(path, "jsonl").map_err(|why| {
+    pub fn create(path: &Path, format: Option<Format>) -> Result<Self, String> {
+        let is_csv = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("csv"));
+        let format = format.unwrap_or(if is_csv { Format::Csv } else { Format::Export });
+        check_format(path, if format == Format::Csv { "csv" } else { "jsonl" }).map_err(|why| {
             format!("{why}; to compress or convert, use a pipe: cartwheel export - | gzip > FILE")
         })?;
         let (file, temporary) = Self::open(path).map_err(|error| cannot_write(path, &error))?;
-        Ok(Self { out: BufWriter::new(file), path: path.to_owned(), temporary, bytes: 0 })
+        Ok(Self { out: BufWriter::new(file), path: path.to_owned(), temporary, bytes: 0, format })
     }
 
     fn open(path: &Path) -> io::Result<(File, Option<TempPath>)> {
@@ -56,16 +61,37 @@ impl Writer {
         self.temporary.is_some()
     }
 
-    pub fn begin(&mut self, cluster: &str) -> Result<(), String> {
+    pub fn begin(&mut self, cluster: &str, scope: &Scope, props: &[PropsLine]) -> Result<(), String> {
+        if self.format == Format::Csv {
+            return self.write_bytes(&cartwheel_tables::csv_file::line(plain::COLUMNS.map(String::from)));
+        }
         let began = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
-        self.write(&json!({ "cartwheel_export": FORMAT, "cluster": cluster, "began": began }))
+        self.write(
+            &json!({ "cartwheel_export": FORMAT, "cluster": cluster, "began": began, "scope": scope }),
+        )?;
+        props.iter().try_for_each(|line| self.write(line))
     }
 
-    pub fn write(&mut self, line: &impl Serialize) -> Result<(), String> {
-        let mut line = serde_json::to_vec(line).expect("lines serialize to JSON");
-        line.push(b'\n');
-        self.bytes += line.len() as u64;
-        self.out.write_all(&line).map_err(|error| cannot_write(&self.path, &error))
+    pub fn write_key(&mut self, line: &KeyLine) -> Result<(), String> {
+        if self.format == Format::Export {
+            return self.write(line);
+        }
+        let (key, state) = line.decode().map_err(|error| error.to_string())?;
+        self.write_bytes(&plain::lines(&key, &state, self.format)?)
+    }
+
+    /// Writes a line that plain files do not have.
+    fn write(&mut self, line: &impl Serialize) -> Result<(), String> {
+        if self.format != Format::Export {
+            return Ok(());
+        }
+        self.write_bytes(&serde_json::to_vec(line).expect("lines serialize to JSON"))?;
+        self.write_bytes(b"\n")
+    }
+
+    fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), String> {
+        self.bytes += bytes.len() as u64;
+        self.out.write_all(bytes).map_err(|error| cannot_write(&self.path, &error))
     }
 
     /// Writes the trailer, makes the file durable, and returns its size.
@@ -88,86 +114,40 @@ pub enum Line {
 }
 
 pub struct Reader {
-    input: BufReader<File>,
-    name: String,
-    /// The size of the file, if it is known.
-    pub size: Option<u64>,
-    pub bytes_read: u64,
-    /// The number of the last line that was read.
-    pub line: u64,
+    pub input: Input,
+    /// Not stated by earlier releases.
+    pub scope: Option<Scope>,
     /// The number of keys since the header, or `None` if a header must come next. Exports can be
     /// concatenated.
     keys: Option<u64>,
-    has_header: bool,
 }
 
 impl Reader {
-    pub fn open(path: &Path) -> Result<Self, String> {
-        let (file, name) = if is_standard_stream(path) {
-            if io::stdin().is_terminal() {
-                return Err("specify a file, or pipe an export into `-`".into());
-            }
-            (io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".to_owned())
-        } else {
-            (File::open(path), path.display().to_string())
-        };
-        let file = file.map_err(|error| format!("{name}: cannot read: {error}"))?;
-        let size = file.metadata().ok().filter(std::fs::Metadata::is_file).map(|found| found.len());
-        Ok(Self {
-            input: BufReader::new(file),
-            name,
-            size,
-            bytes_read: 0,
-            line: 0,
-            keys: None,
-            has_header: false,
-        })
-    }
-
-    pub fn at(&self, line: u64, why: &str) -> String {
-        format!("{}, line {line}: {why}", self.name)
+    pub fn new(input: Input) -> Self {
+        Self { input, scope: None, keys: None }
     }
 
     /// Returns `None` at the end of a complete file.
     pub fn next(&mut self) -> Result<Option<Line>, String> {
-        loop {
-            let mut bytes = Vec::new();
-            let max = if self.keys.is_some() { LINE_BYTES_MAX } else { HEADER_BYTES_MAX };
-            let read = self.input.by_ref().take(max as u64).read_until(b'\n', &mut bytes);
-            let length = read.map_err(|error| format!("{}: cannot read: {error}", self.name))?;
-            match (length, self.keys) {
-                (0, None) if self.has_header => return Ok(None),
-                (0, None) => return Err(format!("{} is empty", self.name)),
-                (0, Some(_)) => {
-                    return Err(self.at(self.line, "the file is truncated: it ends without `exported_keys`"));
-                }
-                _ => {}
-            }
-            self.line += 1;
-            self.bytes_read += length as u64;
-            let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
-            let line = if text.is_empty() { Ok(None) } else { self.parse(text) };
-            if let Some(line) = line.map_err(|why| self.at(self.line, &why))? {
+        while let Some(text) = self.input.next_line().map_err(|why| self.input.error(&why))? {
+            if let Some(line) = self.parse(&text).map_err(|why| self.input.error(&why))? {
                 return Ok(Some(line));
             }
+        }
+        match self.keys {
+            None => Ok(None),
+            Some(_) => Err(self.input.error("the file is truncated: it ends without `exported_keys`")),
         }
     }
 
     /// Parses one line. Returns `None` for the header and the trailer.
     fn parse(&mut self, text: &[u8]) -> Result<Option<Line>, String> {
         let Some(keys) = self.keys else {
-            check_header(text)?;
+            self.scope = parse_header(text)?;
             self.keys = Some(0);
-            self.has_header = true;
             return Ok(None);
         };
-        let value: Value = serde_json::from_slice(text).map_err(|error| {
-            if error.is_eof() {
-                "incomplete JSON: the line was truncated or split across several lines".to_owned()
-            } else {
-                format!("invalid JSON at column {}", error.column())
-            }
-        })?;
+        let value: Value = serde_json::from_slice(text).map_err(|error| json_error(&error))?;
         let line = if value.get("cartwheel_export").is_some() {
             return Err("another export starts here, so the previous one is truncated".to_owned());
         } else if let Some(exported) = value.get("exported_keys") {
@@ -190,25 +170,13 @@ impl Reader {
     }
 }
 
-fn check_header(text: &[u8]) -> Result<(), String> {
+fn parse_header(text: &[u8]) -> Result<Option<Scope>, String> {
     let header: Value = serde_json::from_slice(text).unwrap_or_default();
-    Err(match (&header["cartwheel_export"], text) {
-        (format, _) if *format == FORMAT => return Ok(()),
-        (Value::Number(format), _) => {
-            format!("the export has format {format}, but this release reads format {FORMAT}")
+    match &header["cartwheel_export"] {
+        format if *format == FORMAT => Ok(serde_json::from_value(header["scope"].clone()).ok()),
+        Value::Number(format) => {
+            Err(format!("the export has format {format}, but this release reads format {FORMAT}"))
         }
-        (_, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..]) => {
-            "the file is in UTF-16; save it as UTF-8".to_owned()
-        }
-        (
-            _,
-            [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [0xfd, b'7', b'z', ..] | [b'P', b'K', 3, ..],
-        ) => "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`"
-            .to_owned(),
-        (_, b"{") => "each JSON object must be on one line; reformat the file with `jq -c .`".to_owned(),
-        (_, [b'{', ..]) if text.contains(&b'\r') => {
-            "the lines end with a bare CR; expected LF or CRLF".to_owned()
-        }
-        _ => "expected an export header, the line that contains `cartwheel_export`".to_owned(),
-    })
+        _ => Err("expected an export header, the line that contains `cartwheel_export`".to_owned()),
+    }
 }

@@ -1,19 +1,30 @@
-//! `cartwheel import` merges an export file into a cluster. It stops at the first invalid line, after
-//! importing all earlier lines.
+//! `cartwheel import` merges an export into a cluster, loads plain data, or rolls keys back to a file's values.
+//! It stops at the first invalid line, after importing all earlier lines.
 
+mod props;
+mod summary;
+
+use std::collections::{BTreeSet, HashSet};
+use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use cartwheel_node::TypeRequest;
-use cartwheel_node::data::{ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, PropsLine};
-use http::Method;
+use cartwheel_node::data::{
+    ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, PropsLine, ReplaceOutcome, ReplaceRequest,
+    UserBytes, Window,
+};
+use indicatif::ProgressBar;
 use serde::Serialize;
-use serde_json::{Map, json};
+use serde::de::DeserializeOwned;
 
-use super::export_file::{Line, Reader};
-use super::names::bucket_name;
-use super::object::bucket_path;
+use self::summary::{ListedKey, Replacing, Summary};
+use super::export_file::{self, Line};
+use super::input::Input;
+use super::names::{Bucket, NameArgs, bucket_name, name, warn};
+use super::pages::{self, Pages};
+use super::plain::{self, Columns, Format};
 use crate::common::client::Client;
+use crate::common::duration::{date, moment_us};
 use crate::common::output::{
     BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, spinner, to_json,
 };
@@ -24,33 +35,40 @@ const BATCH_BYTES_MAX: usize = 2 << 20;
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Args {
-    /// File written by `cartwheel export`, or `-` for standard input.
+    /// File written by `cartwheel export`, plain CSV or JSON Lines, or `-` for standard input.
     pub file: PathBuf,
+    /// Format of the file. By default it is detected.
+    #[arg(long)]
+    format: Option<Format>,
     /// Also restore keys that were deleted from this cluster since the export.
     ///
-    /// By default they stay deleted, as long as the cluster still has their tombstones.
+    /// By default they stay deleted, as long as the cluster still has their tombstones. With --rollback, this
+    /// restores the keys that have no tombstone to tell when they were deleted.
     #[arg(long)]
     undelete: bool,
-}
-
-/// Each key is counted under its [`ImportOutcome`].
-#[derive(Default, Serialize)]
-struct Summary {
-    imported: usize,
-    unchanged: usize,
-    outdated: usize,
-    deleted: usize,
-    undeleted: usize,
-    expired: usize,
-    /// The number of bucket types and buckets whose properties were set from the file.
-    props_set: usize,
-    warnings: Vec<String>,
-    /// Why the import stopped early.
-    error: Option<String>,
+    /// Only show what a rollback or an import of plain data would change.
+    #[arg(long)]
+    dry_run: bool,
+    /// Give the file's values to the keys that were last written or deleted from --since to --until.
+    #[arg(long, requires_all = ["since", "until"], help_heading = "Rollback")]
+    rollback: bool,
+    /// Start of the window: a time such as 2026-11-28T14:00:00Z or 2026-11-28T15:00:00+01:00, or an age such as 2h.
+    #[arg(long, requires = "rollback", value_name = "TIME", value_parser = moment_us, help_heading = "Rollback")]
+    since: Option<u64>,
+    /// End of the window, or `now`. Keys with a later write are kept.
+    #[arg(long, requires = "rollback", value_name = "TIME", value_parser = moment_us, help_heading = "Rollback")]
+    until: Option<u64>,
+    /// Bucket for plain data (BUCKET or TYPE/BUCKET), instead of the file's `bucket` column.
+    #[arg(long, short, value_parser = name(), help_heading = "Plain data")]
+    bucket: Option<UserBytes>,
+    #[command(flatten, next_help_heading = "Plain data")]
+    names: NameArgs,
+    #[command(flatten)]
+    columns: Columns,
 }
 
 enum Stop {
-    BadLine(String),
+    BadInput(String),
     Failed(String),
 }
 
@@ -60,25 +78,84 @@ impl From<String> for Stop {
     }
 }
 
-struct Import<'a> {
-    client: &'a Client,
-    file: Reader,
-    batch: ImportRequest,
-    /// The line number of each line in the batch.
-    numbers: Vec<u64>,
-    summary: Summary,
+enum File {
+    Export(Box<export_file::Reader>),
+    Plain(Box<plain::Reader>),
 }
 
-pub async fn run(client: &Client, args: &Args, file: Reader, json: bool) -> Result<ExitCode, String> {
-    let batch = ImportRequest { lines: Vec::new(), undelete: args.undelete };
-    let mut import = Import { client, file, batch, numbers: Vec::new(), summary: Summary::default() };
-    let (status, error) = match import.merge_file().await {
-        Ok(()) => (ExitCode::SUCCESS, None),
-        Err(Stop::BadLine(why)) => (BAD_INPUT.into(), Some(why)),
-        Err(Stop::Failed(why)) => (ExitCode::FAILURE, Some(why)),
+impl File {
+    async fn open(client: &Client, args: &Args, mut input: Input) -> Result<Self, Stop> {
+        let refuse = |why: &str| Err(Stop::BadInput(why.into()));
+        if args.since > args.until {
+            return refuse("--since is later than --until");
+        }
+        if args.names.bucket_type.is_some() && args.bucket.is_none() {
+            return refuse("--type needs --bucket");
+        }
+        let is_plain =
+            args.bucket.is_some() || args.columns.key_column.is_some() || args.columns.value_column.is_some();
+        match input.detect_format(args.format, is_plain).map_err(Stop::BadInput)? {
+            Format::Export if is_plain => refuse(
+                "the file is an export, but --bucket and the columns are for plain data; select with `export --bucket`",
+            ),
+            Format::Export if args.dry_run && !args.rollback => {
+                refuse("--dry-run needs --rollback or plain data")
+            }
+            Format::Export => Ok(Self::Export(Box::new(export_file::Reader::new(input)))),
+            format => {
+                let props: Vec<PropsLine> = client.get("/cartwheel/props").await?;
+                let bucket = args.bucket.as_ref().map(|name| args.names.bucket_among_types(name, &props));
+                let reader = plain::Reader::new(input, format, args.columns.clone(), bucket, props);
+                Ok(Self::Plain(Box::new(reader.map_err(Stop::BadInput)?)))
+            }
+        }
+    }
+
+    fn input(&self) -> &Input {
+        match self {
+            Self::Export(reader) => &reader.input,
+            Self::Plain(reader) => &reader.input,
+        }
+    }
+
+    fn next(&mut self) -> Result<Option<Line>, String> {
+        match self {
+            Self::Export(reader) => reader.next(),
+            Self::Plain(reader) => Ok(reader.next()?.map(Line::Key)),
+        }
+    }
+}
+
+struct Import<'a> {
+    client: &'a Client,
+    args: &'a Args,
+    json: bool,
+    file: File,
+    bar: ProgressBar,
+    /// The keys that have not been sent yet, with their line numbers.
+    batch: Vec<(u64, KeyLine)>,
+    batch_bytes: usize,
+    hasher: RandomState,
+    /// The hashes of the keys in the batch. A rollback keeps those of the whole file, and its `buckets`.
+    seen: HashSet<u64>,
+    buckets: BTreeSet<Bucket>,
+    summary: &'a mut Summary,
+}
+
+pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode, String> {
+    let mut summary = Summary::default();
+    let status = match import(client, args, input, json, &mut summary).await {
+        Ok(()) => u8::from(summary.replacing.as_ref().is_some_and(|replacing| replacing.failed > 0)),
+        Err(Stop::BadInput(why)) => {
+            summary.error = Some(why);
+            BAD_INPUT
+        }
+        Err(Stop::Failed(why)) => {
+            summary.error = Some(why);
+            1
+        }
     };
-    let summary = Summary { error, ..import.summary };
-    summary.warnings.iter().for_each(|warning| print_progress(&format!("cartwheel: warning: {warning}")));
+    summary.warnings.iter().for_each(|warning| warn(warning));
     if json {
         print_line(&to_json(&summary));
     } else if summary.error.is_none() || summary.keys() + summary.props_set > 0 {
@@ -88,144 +165,191 @@ pub async fn run(client: &Client, args: &Args, file: Reader, json: bool) -> Resu
         let advice = if summary.keys() > 0 { "; it is safe to repeat the whole import" } else { "" };
         report_bad_input(&format!("{why}{advice}"));
     }
-    Ok(status)
+    Ok(status.into())
+}
+
+async fn import(
+    client: &Client,
+    args: &Args,
+    input: Input,
+    json: bool,
+    summary: &mut Summary,
+) -> Result<(), Stop> {
+    let file = File::open(client, args, input).await?;
+    if args.rollback || matches!(file, File::Plain(_)) {
+        summary.replacing =
+            Some(Replacing { rollback: args.rollback, dry_run: args.dry_run, ..Replacing::default() });
+    }
+    if let Some((since, until)) = args.since.zip(args.until) {
+        print_progress(&format!(
+            "cartwheel: the window is from {} to {}",
+            date(since / 1_000),
+            date(until / 1_000)
+        ));
+    }
+    let bar = match file.input().size {
+        Some(size) => progress_bar(Some(size), "{bar:30} {bytes} of {total_bytes}, {msg} ({eta} left)"),
+        None => spinner("{bytes}, {msg}"),
+    };
+    let mut import = Import {
+        client,
+        args,
+        json,
+        file,
+        bar,
+        batch: Vec::new(),
+        batch_bytes: 0,
+        hasher: RandomState::new(),
+        seen: HashSet::new(),
+        buckets: BTreeSet::new(),
+        summary,
+    };
+    import.send_file().await?;
+    if args.rollback {
+        import.list_keys_not_in_file().await?;
+    }
+    Ok(())
 }
 
 impl Import<'_> {
-    async fn merge_file(&mut self) -> Result<(), Stop> {
-        let bar = match self.file.size {
-            Some(size) => progress_bar(Some(size), "{bar:30} {bytes} of {total_bytes}, {msg} ({eta} left)"),
-            None => spinner("{bytes}, {msg}"),
-        };
+    async fn send_file(&mut self) -> Result<(), Stop> {
         let mut known = None;
-        let mut bytes = 0;
         loop {
-            let line = match self.file.next() {
-                Ok(Some(Line::Key(line))) => line,
-                other => {
-                    self.send_batch().await?;
-                    let Some(Line::Props(line)) = other.map_err(Stop::BadLine)? else { return Ok(()) };
-                    let known = match &mut known {
-                        Some(known) => known,
-                        None => known.insert(self.client.get::<Vec<PropsLine>>("/cartwheel/props").await?),
-                    };
-                    self.merge_props(line, known).await?;
-                    continue;
-                }
-            };
-            bytes += line.versions.len() + line.key.0.len();
-            self.batch.lines.push(line);
-            self.numbers.push(self.file.line);
-            if bytes >= BATCH_BYTES_MAX || self.numbers.len() == KEYS_PER_REQUEST_MAX {
-                self.send_batch().await?;
-                bytes = 0;
-                bar.set_position(self.file.bytes_read);
-                bar.set_message(counted(self.summary.keys(), "key"));
+            let next = self.file.next();
+            if let Ok(Some(Line::Key(line))) = next {
+                self.add(line).await?;
+                continue;
+            }
+            self.send_batch().await?;
+            let Some(Line::Props(line)) = next.map_err(Stop::BadInput)? else { return Ok(()) };
+            if !self.args.dry_run {
+                let known = match &mut known {
+                    Some(known) => known,
+                    None => known.insert(self.client.get::<Vec<PropsLine>>("/cartwheel/props").await?),
+                };
+                self.merge_props(line, known).await?;
             }
         }
+    }
+
+    async fn add(&mut self, line: KeyLine) -> Result<(), Stop> {
+        let hash = self.hasher.hash_one([&line.bucket_type, &line.bucket, &line.key]);
+        // Two writes to one key in the same batch would be concurrent.
+        if self.seen.contains(&hash) {
+            self.send_batch().await?;
+        }
+        self.seen.insert(hash);
+        if self.args.rollback {
+            self.buckets.insert(Bucket { bucket_type: line.bucket_type.clone(), name: line.bucket.clone() });
+        }
+        self.batch_bytes += line.versions.len() + line.key.0.len();
+        self.batch.push((self.file.input().line, line));
+        if self.batch_bytes >= BATCH_BYTES_MAX || self.batch.len() == KEYS_PER_REQUEST_MAX {
+            self.send_batch().await?;
+        }
+        Ok(())
     }
 
     async fn send_batch(&mut self) -> Result<(), Stop> {
-        let Some(&first) = self.numbers.first() else { return Ok(()) };
-        let outcomes = self.client.post_repeatable("/cartwheel/data/import?expired=true", &self.batch).await;
-        let outcomes: Vec<ImportOutcome> =
-            outcomes.map_err(|why| format!("{why}; stopped at line {first}"))?;
-        self.batch.lines.clear();
-        let mut outcomes = outcomes.into_iter();
-        for number in self.numbers.drain(..) {
-            *match outcomes.next() {
-                Some(ImportOutcome::Imported) => &mut self.summary.imported,
-                Some(ImportOutcome::Unchanged) => &mut self.summary.unchanged,
-                Some(ImportOutcome::Outdated) => &mut self.summary.outdated,
-                Some(ImportOutcome::Deleted) => &mut self.summary.deleted,
-                Some(ImportOutcome::Undeleted) => &mut self.summary.undeleted,
-                Some(ImportOutcome::Expired) => &mut self.summary.expired,
-                Some(ImportOutcome::Refused(why)) => return Err(Stop::BadLine(self.file.at(number, &why))),
-                None => return Err(format!("{} returned no result for line {number}", self.client).into()),
-            } += 1;
+        let (numbers, lines): (Vec<u64>, Vec<KeyLine>) = self.batch.drain(..).unzip();
+        let Some(&first) = numbers.first() else { return Ok(()) };
+        let Args { undelete, dry_run, since, until, .. } = *self.args;
+        let counted_before = self.summary.keys();
+        let accepted = if self.summary.replacing.is_none() {
+            let outcomes: Vec<ImportOutcome> =
+                self.post("import?expired=true", &ImportRequest { lines, undelete }, first).await?;
+            outcomes.into_iter().try_for_each(|outcome| self.summary.add_merged(outcome))
+        } else {
+            let window = since.zip(until).map(|(since_us, until_us)| Window { since_us, until_us });
+            let plain = matches!(self.file, File::Plain(_));
+            let request = ReplaceRequest {
+                lines,
+                plain,
+                window,
+                undelete,
+                dry_run,
+                nonce: self.hasher.hash_one(first),
+            };
+            let outcomes = self.post("replace", &request, first).await?;
+            request
+                .lines
+                .into_iter()
+                .zip(outcomes)
+                .try_for_each(|(line, outcome)| self.count_replaced(line, outcome))
+        };
+        if let Some(&number) = numbers.get(self.summary.keys() - counted_before) {
+            accepted.map_err(|why| Stop::BadInput(self.file.input().error_at(number, &why)))?;
+            return Err(format!("{} returned no result for line {number}", self.client).into());
+        }
+        self.batch_bytes = 0;
+        if !self.args.rollback {
+            self.seen.clear();
+        }
+        self.bar.set_position(self.file.input().bytes_read);
+        self.bar.set_message(counted(self.summary.keys(), "key"));
+        Ok(())
+    }
+
+    async fn post<T: DeserializeOwned>(
+        &self,
+        what: &str,
+        request: &impl Serialize,
+        line: u64,
+    ) -> Result<Vec<T>, String> {
+        let outcomes = self.client.post_repeatable(&format!("/cartwheel/data/{what}"), request).await;
+        outcomes.map_err(|why| format!("{why}; stopped at line {line}"))
+    }
+
+    fn count_replaced(&mut self, line: KeyLine, outcome: ReplaceOutcome) -> Result<(), String> {
+        if let Some(name) = self.summary.add_replaced(&outcome)? {
+            let reason = if let ReplaceOutcome::Failed(why) = outcome { Some(why) } else { None };
+            self.list(ListedKey {
+                bucket_type: line.bucket_type,
+                bucket: line.bucket,
+                key: line.key,
+                outcome: name,
+                reason,
+            });
         }
         Ok(())
     }
 
-    /// Applies the properties from the file to a bucket or bucket type, unless it already has properties,
-    /// which this cluster's clients may rely on.
-    async fn merge_props(&mut self, line: PropsLine, known: &mut Vec<PropsLine>) -> Result<(), Stop> {
-        let owner = match &line.bucket {
-            Some(bucket) => format!("bucket {}", bucket_name(&line.bucket_type, bucket)),
-            None => format!("bucket type {}", line.bucket_type),
-        };
-        let own = known
-            .iter()
-            .rfind(|entry| (&entry.bucket_type, &entry.bucket) == (&line.bucket_type, &line.bucket));
-        let refuse = |why: String| Stop::BadLine(self.file.at(self.file.line, &format!("{owner}: {why}")));
-        let needs_activation = line.active == Some(true) && own.is_none_or(|own| own.active == Some(false));
-        let needs_change = own.is_none() || needs_activation;
-        match own.filter(|own| own.props != line.props) {
-            Some(own) => {
-                let why = format!("it has {} here, and {} in the file", json!(own.props), json!(line.props));
-                let has_other_values =
-                    line.bucket.is_none() && own.props.get("datatype") != line.props.get("datatype");
-                if has_other_values || needs_activation {
-                    return Err(refuse(why));
+    async fn list_keys_not_in_file(&mut self) -> Result<(), String> {
+        self.bar.set_message("looking for keys that the file lacks");
+        if let File::Export(reader) = &self.file
+            && let Some(scope) = &reader.scope
+        {
+            self.buckets.extend(pages::buckets(self.client, scope).await?);
+        }
+        for bucket in std::mem::take(&mut self.buckets) {
+            let mut pages = Pages::new(self.client, "keys", bucket.request());
+            while let Some(keys) = pages.next::<Vec<UserBytes>>().await? {
+                for key in keys {
+                    if !self.seen.contains(&self.hasher.hash_one([&bucket.bucket_type, &bucket.name, &key])) {
+                        self.summary.replacing.get_or_insert_default().not_in_file += 1;
+                        let Bucket { bucket_type, name } = bucket.clone();
+                        self.list(ListedKey {
+                            bucket_type,
+                            bucket: name,
+                            key,
+                            outcome: "not_in_file",
+                            reason: None,
+                        });
+                    }
                 }
-                self.summary.warnings.push(format!("{owner} keeps its properties: {why}"));
             }
-            None if needs_change => {
-                let advice = "; change this line, or set other properties here first";
-                set_props(self.client, &line).await?.map_err(|why| refuse(why + advice))?;
-                self.summary.props_set += 1;
-                known.push(line);
-            }
-            None => {}
         }
         Ok(())
     }
-}
 
-/// Sets the properties. A rejection by the cluster is returned as the inner error.
-async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), String>, String> {
-    if let Some(bucket) = &line.bucket {
-        let path = bucket_path(&line.bucket_type, bucket) + "/props";
-        let headers = [("content-type", "application/json")];
-        let body = json!({ "props": line.props }).to_string();
-        let response = client.send_with(Method::PUT, &path, &headers, body.into()).await?;
-        return match response.status().as_u16() {
-            200..300 => Ok(Ok(())),
-            400 | 404 => Ok(Err(client.failure_of_riak(&response))),
-            _ => Err(client.failure_of_riak(&response)),
-        };
-    }
-    let Ok(name) = String::from_utf8(line.bucket_type.0.clone()) else {
-        return Ok(Err("the name is not UTF-8".to_owned()));
-    };
-    let request = TypeRequest { name, props: line.props.clone() };
-    match client.try_post("/cartwheel/types/create", &request).await? {
-        Ok(()) if line.active == Some(true) => {
-            client.try_post("/cartwheel/types/activate", &TypeRequest { props: Map::new(), ..request }).await
+    fn list(&mut self, listed: ListedKey) {
+        if self.json {
+            return self.summary.replacing.get_or_insert_default().keys.push(listed);
         }
-        created => Ok(created),
-    }
-}
-
-impl Summary {
-    fn keys(&self) -> usize {
-        self.imported + self.unchanged + self.outdated + self.deleted + self.undeleted + self.expired
-    }
-
-    fn text(&self) -> String {
-        let others = [
-            (self.unchanged, "already present"),
-            (self.outdated, "superseded by later writes, which were kept"),
-            (self.deleted, "deleted since the export; use --undelete to restore them"),
-            (self.undeleted, "undeleted"),
-            (self.expired, "expired since the export"),
-        ];
-        let others = others.iter().filter(|(count, _)| *count > 0);
-        let mut lines = vec![format!("imported {}", counted(self.imported, "key"))];
-        lines.extend(others.map(|(count, what)| format!("{} {what}", counted(*count, "key"))));
-        if self.props_set > 0 {
-            lines.push(format!("buckets and bucket types whose properties were set: {}", self.props_set));
-        }
-        lines.join("\n")
+        let ListedKey { bucket_type, bucket, key, outcome, reason } = listed;
+        let reason = reason.map(|why| format!(": {why}")).unwrap_or_default();
+        self.bar.suspend(|| {
+            print_line(&format!("{outcome:<11}  {} {key}{reason}", bucket_name(&bucket_type, &bucket)))
+        });
     }
 }

@@ -34,7 +34,7 @@ pub enum Reading {
     Printed,
 }
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Bucket {
     pub bucket_type: UserBytes,
     pub name: UserBytes,
@@ -83,6 +83,15 @@ impl NameArgs {
             Some(Reading::Printed) => return Vec::from_iter(meanings.pop()),
         }
         meanings
+    }
+
+    /// Resolves a name without looking for keys. It is split if it starts with one of the types in `props`.
+    pub fn bucket_among_types(&self, name: &UserBytes, props: &[cartwheel_node::data::PropsLine]) -> Bucket {
+        let mut meanings = self.buckets(name);
+        let has_known_type = |bucket: &Bucket| {
+            bucket.is_typed() && props.iter().any(|line| line.bucket_type == bucket.bucket_type)
+        };
+        meanings.swap_remove(meanings.iter().position(has_known_type).unwrap_or(0))
     }
 
     pub async fn find_bucket(&self, client: &Client, name: &UserBytes) -> Bucket {

@@ -1,8 +1,10 @@
 //! Paginated requests, so that neither side holds more than one page in memory.
 
-use cartwheel_node::data::{Page, PageRequest};
+use cartwheel_node::data::{Page, PageRequest, PropsLine, UserBytes};
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
+use super::names::Bucket;
 use crate::common::client::Client;
 
 pub struct Pages<'a> {
@@ -24,4 +26,49 @@ impl<'a> Pages<'a> {
         self.request = next.map(|after| PageRequest { after: Some(after), ..request });
         Ok(Some(found))
     }
+}
+
+/// The part of a cluster that an export covers. `None` stands for all.
+#[derive(Serialize, Deserialize)]
+pub struct Scope {
+    #[serde(rename = "type")]
+    pub bucket_type: Option<UserBytes>,
+    pub bucket: Option<UserBytes>,
+}
+
+impl From<Bucket> for Scope {
+    fn from(bucket: Bucket) -> Self {
+        Self { bucket_type: Some(bucket.bucket_type), bucket: Some(bucket.name) }
+    }
+}
+
+impl Scope {
+    pub fn only_bucket(&self) -> Option<Bucket> {
+        Some(Bucket { bucket_type: self.bucket_type.clone()?, name: self.bucket.clone()? })
+    }
+
+    pub fn contains(&self, bucket_type: &[u8], bucket: Option<&[u8]>) -> bool {
+        self.bucket_type.as_ref().is_none_or(|only| only.0 == bucket_type)
+            && self.bucket.as_ref().zip(bucket).is_none_or(|(only, bucket)| only.0 == bucket)
+    }
+}
+
+/// Returns the cluster's buckets within `scope`.
+pub async fn buckets(client: &Client, scope: &Scope) -> Result<Vec<Bucket>, String> {
+    if let Some(bucket) = scope.only_bucket() {
+        return Ok(vec![bucket]);
+    }
+    let mut types = vec![scope.bucket_type.clone().unwrap_or_else(UserBytes::default_type)];
+    if scope.bucket_type.is_none() {
+        let props: Vec<PropsLine> = client.get("/cartwheel/props").await?;
+        types.extend(props.into_iter().filter(|line| line.active == Some(true)).map(|line| line.bucket_type));
+    }
+    let mut buckets = Vec::new();
+    for bucket_type in types {
+        let mut pages = Pages::new(client, "buckets", PageRequest::first(bucket_type.clone(), None));
+        while let Some(names) = pages.next::<Vec<UserBytes>>().await? {
+            buckets.extend(names.into_iter().map(|name| Bucket { bucket_type: bucket_type.clone(), name }));
+        }
+    }
+    Ok(buckets)
 }

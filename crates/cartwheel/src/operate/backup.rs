@@ -1,59 +1,132 @@
-//! `cartwheel backup verify` checks a backup without restoring it.
+//! `cartwheel backup` makes, checks, lists and deletes backups.
 
+mod catalog;
+mod create;
+mod verify;
+
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
+use std::process::ExitCode;
 
-use cartwheel_node::{VerifiedBackup, verify_backup};
+use serde_json::json;
 
-use crate::common::output::{CommandResult, counted, print_success, progress_bar, report_failure};
+use self::catalog::Catalog;
+use crate::common::access::Connected;
+use crate::common::client::{Client, run_command};
+use crate::common::files::keep_new_files_private;
+use crate::common::output::{CommandResult, counted, print_result, report_failure};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
+    /// Copy all members to a folder on this machine, and verify the copy.
+    ///
+    /// The nodes keep serving, and need no free space for it. If the command is interrupted or a member is
+    /// down, run it again to add what is missing. Requires cartwheel.admin, and riak_kv.list_keys and
+    /// riak_kv.get on any.
+    ///
+    /// Exit status: 0 if it has completed the backup, 1 if not, 2 on bad input.
+    Create(Connected<create::Args>),
     /// Read a whole backup and check that no file is missing or damaged.
     ///
     /// Exit status: 0 if the backup can be restored, 1 if not, 2 if the directory does not exist.
     Verify {
-        /// Directory that contains the backup.
+        /// Directory that contains the backup of a cluster or of one node.
         backup: PathBuf,
     },
+    /// List the backups in a folder, or on the nodes.
+    List(Connected<Place>),
+    /// Delete old backups in a folder, or on the nodes.
+    ///
+    /// Nothing is deleted unless the newest complete backup passes verification.
+    Prune(Connected<PruneArgs>),
 }
 
-pub fn run(Command::Verify { backup }: &Command) -> CommandResult {
-    let path = backup.display();
-    if !backup.is_dir() {
-        return Err(
-            format!("{path} is not a directory; specify one created by `cartwheel cluster backup`").into()
-        );
-    }
-    let bar = progress_bar(None, "{spinner} {human_pos} records checked ({elapsed})");
-    bar.enable_steady_tick(std::time::Duration::from_millis(200));
-    let verified = verify_backup(backup, |records| bar.set_position(records));
-    bar.finish_and_clear();
-    match verified {
-        Ok(verified) => print_success(&format!("{path} {}", describe(&verified))),
-        Err(why) => Ok(report_failure(&format!(
-            "{path} cannot be restored: {why}; copy it again, or use another backup"
-        ))),
-    }
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct Place {
+    /// Folder that contains backups from `backup create`. Omit it for those that `cluster backup` has made on
+    /// the nodes.
+    dir: Option<PathBuf>,
 }
 
-fn describe(
-    VerifiedBackup { owner, records, damaged_records, has_cluster_state }: &VerifiedBackup,
-) -> String {
-    let mut text = format!("is a backup of node {:?} of cluster {:?}. ", owner.node, owner.cluster);
-    text += &match records {
-        Some(records) => {
-            format!("Its files are intact and contain {}.", counted(*records as usize, "record"))
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct PruneArgs {
+    #[command(flatten)]
+    place: Place,
+    /// Keep the newest N complete backups of each cluster, and the incomplete ones among them.
+    #[arg(long, value_name = "N", value_parser = keep)]
+    keep: NonZeroUsize,
+    /// Only show what would be deleted.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+fn keep(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse().map_err(|_| "expected 1 or more; the last complete backup is never deleted")
+}
+
+/// A folder's catalog, or a node that leads to that of the cluster.
+enum Location {
+    Folder(Catalog),
+    Nodes(Client),
+}
+
+impl Location {
+    fn of(place: &Place, access: &crate::common::access::Args) -> Result<Self, String> {
+        match &place.dir {
+            Some(dir) => Catalog::of_folder(dir).map(Self::Folder),
+            None => access.client().map(Self::Nodes),
         }
-        None => "Its tables are intact. It has format 1, so only `cartwheel restore` checks the rest.".into(),
-    };
-    if *damaged_records > 0 {
-        text += &format!(
-            " The node had {} when it made the backup.",
-            counted(*damaged_records as usize, "damaged record")
-        );
     }
-    if !has_cluster_state {
-        text += " It has no `cluster` file, and therefore no members, bucket types or users.";
+
+    async fn catalog(self) -> Result<Catalog, String> {
+        match self {
+            Self::Folder(catalog) => Ok(catalog),
+            Self::Nodes(client) => Catalog::of_nodes(&client).await,
+        }
     }
-    text
+}
+
+pub fn run(command: &Command) -> CommandResult {
+    match command {
+        Command::Create(Connected { own, json, access }) => {
+            keep_new_files_private();
+            create::check_folder(&own.dir)?;
+            let client = access.client()?;
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            let result = create::run(&runtime, &client, own, *json);
+            runtime.shutdown_background();
+            Ok(result.unwrap_or_else(|why| report_failure(&why)))
+        }
+        Command::Verify { backup } => verify::run(backup),
+        Command::List(Connected { own, json, access }) => {
+            Ok(run_command(list(Location::of(own, access)?, *json)))
+        }
+        Command::Prune(Connected { own, json, access }) => {
+            Ok(run_command(prune(Location::of(&own.place, access)?, own, *json)))
+        }
+    }
+}
+
+async fn list(location: Location, json: bool) -> Result<ExitCode, String> {
+    let catalog = location.catalog().await?;
+    let status = print_result(json, &catalog.backups, |_| catalog.table());
+    catalog.check_all_responded().and(status)
+}
+
+async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitCode, String> {
+    let catalog = location.catalog().await?;
+    catalog.check_all_responded().map_err(|why| format!("nothing was deleted, because {why}"))?;
+    let obsolete = catalog.obsolete(args.keep.get());
+    if !args.dry_run {
+        catalog.delete(&obsolete).await?;
+    }
+    let kept = catalog.backups.len() - obsolete.len();
+    print_result(json, &json!({ "deleted": obsolete, "kept": kept, "dry_run": args.dry_run }), |_| {
+        let verb = if args.dry_run { "would delete" } else { "deleted" };
+        let mut lines: Vec<_> = obsolete.iter().map(|backup| format!("{verb} {}", backup.name)).collect();
+        lines.push(format!("keeping {}", counted(kept, "backup")));
+        lines.join("\n")
+    })
 }

@@ -17,7 +17,7 @@ use cartwheel_node::{
 };
 
 use crate::common::client::Client;
-use crate::common::output::{CommandResult, counted, print_line, print_result, quoted};
+use crate::common::output::{CommandResult, counted, print_line, print_progress, print_result, quoted};
 use crate::common::survey::survey;
 use crate::common::{access, client};
 
@@ -145,6 +145,8 @@ enum Command {
     /// Reclaim the disk space of the node's deleted and overwritten values now.
     Compact,
     /// Copy the node's data to its backup directory while it keeps serving requests.
+    ///
+    /// To copy the whole cluster to this machine instead, use `cartwheel backup create`.
     Backup {
         /// Name of the backup within the backup directory.
         name: String,
@@ -194,12 +196,18 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
         Command::Ring => return print_result(json, &client.cluster().await?, show::ring),
         Command::Backup { name, all } => {
             client.response_timeout = BACKUP_TIMEOUT;
+            if ["create", "list", "prune", "verify"].contains(&&*name) {
+                print_progress(&format!(
+                    "cartwheel: making a backup named {name}; did you mean `cartwheel backup {name}`?"
+                ));
+            }
             if all {
                 return backup::back_up(&client, &name, json).await;
             }
             let bar = crate::common::output::spinner("copying");
             let copied: BackupReport = client.post("/cartwheel/backup", &BackupRequest { name }).await?;
             drop(bar);
+            print_progress(&"cartwheel: this backup has only one node; add --all for every member");
             return print_result(json, &copied, |BackupReport { path, records, bytes }| {
                 let keys = counted(*records as usize, "key");
                 format!(

@@ -11,10 +11,10 @@ use crate::cluster::{Cluster, Node, wait_until};
 use crate::data_commands::{JSON, command_at, create_type, props, run, run_json, set_props, wait_for_type};
 use crate::http::{self, send};
 
-const TYPES: [&str; 5] = ["counter", "set", "map", "gset", "hll"];
+pub const TYPES: [&str; 5] = ["counter", "set", "map", "gset", "hll"];
 const THREADS: usize = 16;
 
-fn path_in(cluster: &Cluster, name: &str) -> String {
+pub fn path_in(cluster: &Cluster, name: &str) -> String {
     cluster.dir.path().join(name).to_str().expect("text").to_owned()
 }
 
@@ -26,7 +26,7 @@ fn path_of(number: usize) -> String {
     }
 }
 
-fn write_key(cluster: &Cluster, number: usize) {
+pub fn write_key(cluster: &Cluster, number: usize) {
     let path = path_of(number) + "?w=all&timeout=15000";
     let group = (number % 97).to_string();
     let write = |node: usize, method, headers: &[(&str, &str)], body: &str| {
@@ -51,7 +51,7 @@ fn write_key(cluster: &Cluster, number: usize) {
     }
 }
 
-fn in_parallel(count: usize, work: impl Fn(usize) + Sync) {
+pub fn in_parallel(count: usize, work: impl Fn(usize) + Sync) {
     std::thread::scope(|scope| {
         for first in 0..THREADS {
             let work = &work;

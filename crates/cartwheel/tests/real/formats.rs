@@ -157,6 +157,34 @@ fn the_exports_of_all_releases_are_imported_completely() {
     assert_has_retried_and_renewed_counters(&cluster.nodes[0]);
 }
 
+#[test]
+fn a_bad_deploy_is_rolled_back_from_the_backups_of_all_releases() {
+    for release in ["1", "2", "a55af26b", "803ff86f", "682b61df"] {
+        let cluster = Cluster::of_size(1, |_| String::new());
+        let node = &cluster.nodes[0];
+        unpack(&format!("{release}/backup.tar.gz"), cluster.dir.path());
+        let file = crate::export::path_in(&cluster, "good.jsonl");
+        let backup = crate::export::path_in(&cluster, "old");
+        let exported = run_json(node, &["export", &file, "--from-backup", &backup], 0);
+        assert!(exported["warnings"][0].as_str().unwrap().contains("lacks 1 member"), "{exported}");
+        run_json(node, &["import", &file], 0);
+        let good = crate::plain_data::contents(node);
+        assert!(good.iter().any(|line| line.contains("owed")), "{good:?}");
+        assert!(!good.iter().any(|line| line.contains("deleted")), "{good:?}");
+
+        run_json(node, &["put", "carts", "siblings", "bad"], 0);
+        run_json(node, &["delete", "carts", "indexed"], 0);
+        assert_eq!(increment(node, "visits", 99), 6);
+        let counts = run_json(node, &["import", &file, "--rollback", "--since", "1h", "--until", "now"], 0);
+        assert_eq!([&counts["replaced"], &counts["undeleted"]], [2, 1], "{release}: {counts}");
+        assert_eq!(crate::plain_data::contents(node), good, "{release}");
+        assert_eq!(
+            get(node.http, "/buckets/carts/index/town_bin/Ulm").unwrap().body,
+            r#"{"keys":["indexed"]}"#
+        );
+    }
+}
+
 fn import(release: &str, keys: u64) -> Cluster {
     let cluster = Cluster::of_size(1, |_| String::new());
     let node = &cluster.nodes[0];

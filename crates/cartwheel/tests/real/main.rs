@@ -2,6 +2,7 @@
 
 mod all_down;
 mod backup;
+mod backup_folder;
 mod cart_workload;
 mod cluster;
 mod conditions;
@@ -44,10 +45,12 @@ mod pb_golden;
 mod pb_killed;
 mod pb_limits;
 mod pb_security;
+mod plain_data;
 mod recorded;
 mod refused;
 mod replicas;
 mod reused_keys;
+mod rollback;
 mod scenarios;
 mod security;
 mod shared_security;

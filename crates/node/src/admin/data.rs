@@ -1,6 +1,9 @@
 //! The requests and responses under `/cartwheel/data/`, and the lines of an export file. This module has no
 //! side effects.
 
+mod props;
+pub(crate) mod replace;
+
 use std::fmt::{self, Write};
 
 use base64::Engine;
@@ -16,6 +19,9 @@ use cartwheel_wire::{DecodeError, EncodeError, decode_record, encode_record, key
 use serde::{Deserialize, Serialize};
 use serde_json::Map;
 
+pub use self::props::own_props;
+pub use self::replace::{ReplaceOutcome, ReplaceRequest, Window, shown};
+
 /// The maximum number of keys per page and per import request.
 pub const KEYS_PER_REQUEST_MAX: usize = 512;
 /// Large enough for the largest record in base64.
@@ -23,7 +29,7 @@ pub const LINE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 3 * 4;
 
 /// Bytes supplied by a client. Serialized to JSON as a string if they are UTF-8, and as `{"base64": "..."}`
 /// otherwise.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "JsonBytes", into = "JsonBytes")]
 pub struct UserBytes(pub Vec<u8>);
 
@@ -163,7 +169,7 @@ pub struct KeyLine {
 
 /// Why a key cannot be exported or imported.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum KeyLineError {
+pub enum KeyLineError {
     #[error("{key}: {error}")]
     Encode { key: Key, error: EncodeError },
     #[error("bucket and key must not be empty, and are limited to {KEY_BYTES_MAX} bytes")]
@@ -185,7 +191,7 @@ pub(crate) enum KeyLineError {
 }
 
 impl KeyLine {
-    pub(crate) fn encode(key: &Key, siblings: Siblings) -> Result<Self, KeyLineError> {
+    pub fn encode(key: &Key, siblings: Siblings) -> Result<Self, KeyLineError> {
         let bytes = encode_record(&Record { siblings, ..Record::default() });
         let bytes = bytes.map_err(|error| KeyLineError::Encode { key: key.clone(), error })?;
         Ok(Self {
@@ -198,7 +204,7 @@ impl KeyLine {
     }
 
     /// Decodes the line, rejecting anything that no client could have written.
-    pub(crate) fn decode(&self) -> Result<(Key, Siblings), KeyLineError> {
+    pub fn decode(&self) -> Result<(Key, Siblings), KeyLineError> {
         let key = Key::typed(&self.bucket_type.0, &self.bucket.0, &self.key.0);
         if key.bucket().is_empty() || key.key().is_empty() || !key_fits(&key) {
             return Err(KeyLineError::InvalidKey);

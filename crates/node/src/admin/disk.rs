@@ -50,6 +50,10 @@ pub struct DiskReport {
     pub keys: Option<u64>,
     #[serde(default)]
     pub tombstones: Option<u64>,
+    /// When the last complete backup began, in seconds since the Unix epoch, or 0 if there was none. Not
+    /// reported by earlier releases.
+    #[serde(default)]
+    pub backed_up_at: Option<u64>,
 }
 
 /// The sequence numbers of the last scrub or compaction to start and to finish. They restart at 1 whenever
@@ -75,9 +79,11 @@ impl ClientApi {
             return None;
         }
         let inspector = self.inspector.clone();
-        let read = move || (inspector.health(), inspector.key_counts());
-        let (health, counts) = timeout(DISK_TIMEOUT, runtime::blocking(read)).await.ok()?.ok()?;
-        Some(DiskReport::of(health?, counts, self.damaged_files.load(Ordering::Relaxed)))
+        let read = move || (inspector.health(), inspector.key_counts(), inspector.last_backup());
+        let (health, counts, last_backup) =
+            timeout(DISK_TIMEOUT, runtime::blocking(read)).await.ok()?.ok()?;
+        let report = DiskReport::of(health?, counts, self.damaged_files.load(Ordering::Relaxed));
+        Some(DiskReport { backed_up_at: last_backup.or(Some(0)), ..report })
     }
 }
 
@@ -105,6 +111,7 @@ impl DiskReport {
             last_successful_compaction: Some(usage.compaction_succeeded),
             keys: counts.map(|counts| counts.keys),
             tombstones: counts.map(|counts| counts.tombstones),
+            backed_up_at: None,
         }
     }
 }

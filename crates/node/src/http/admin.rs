@@ -10,7 +10,8 @@
 //! | `POST cluster/clear` | discards the staged changes |
 //! | `POST cluster/commit` | commits the staged changes ([`CommitRequest`](crate::CommitRequest)), and responds when the commit is on disk: [`AdminAnswer`](crate::AdminAnswer) |
 //! | `POST cluster/raise-n`, `POST cluster/cancel` | stages a higher N ([`RaiseRequest`]), or cancels the current change ([`CancelRequest`](crate::CancelRequest)) |
-//! | `POST backup` | copies this node's data to its `backups` directory ([`BackupRequest`]): [`BackupReport`] |
+//! | `POST backup` | copies this node's data to its `backups` directory ([`BackupRequest`](crate::BackupRequest)): [`BackupReport`](crate::BackupReport) |
+//! | `GET backups`, `POST backups/prune`, `POST backups/record`, `GET cluster/backups` | see [`backups`](crate::backups) |
 //! | `POST scrub`, `POST compact` | starts verifying all of this node's files, or reclaiming the space of deleted values: [`RoundReport`] |
 //! | `GET types` | the bucket types: a list of [`TypeReport`](crate::TypeReport) |
 //! | `POST types/create`, `types/activate`, `types/update` | changes a bucket type ([`TypeRequest`](crate::TypeRequest)) |
@@ -27,7 +28,6 @@ use cartwheel_core::AdminOp;
 use cartwheel_riak::ErrorCode;
 use cartwheel_riak::http::{Refusal, is_json};
 use cartwheel_riak::serve::Unavailable;
-use cartwheel_store::{Backup, BackupError};
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode, request};
 use serde::Serialize;
@@ -38,7 +38,7 @@ use super::body::{BufferedBody, RequestBody};
 use super::{Response, pages};
 use crate::admin::cluster::{AdminError, RaiseRequest};
 use crate::admin::disk::RoundReport;
-use crate::admin::report::{BackupReport, BackupRequest, PartitionReport};
+use crate::admin::report::PartitionReport;
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::runtime;
 use crate::security::SecurityReport;
@@ -58,6 +58,10 @@ pub(crate) static ROUTES: &[(&str, &str)] = &[
     ("POST", "cluster/raise-n"),
     ("POST", "cluster/cancel"),
     ("POST", "backup"),
+    ("GET", "backups"),
+    ("POST", "backups/prune"),
+    ("POST", "backups/record"),
+    ("GET", "cluster/backups"),
     ("POST", "scrub"),
     ("POST", "compact"),
     ("GET", "types"),
@@ -112,6 +116,10 @@ impl ClientApi {
                 json(&self.change(OperatorOp::Cancel(parse(bodies, head, body).await?)).await?)
             }
             ("POST", "backup") => self.back_up(parse(bodies, head, body).await?, head.uri.query()).await,
+            ("GET", "backups") => self.list_backups().await,
+            ("POST", "backups/prune") => self.prune_backups(parse(bodies, head, body).await?).await,
+            ("POST", "backups/record") => self.record_backup(parse(bodies, head, body).await?).await,
+            ("GET", "cluster/backups") => json(&self.last_backups().await?),
             ("POST", "scrub") => started(self.inspector.scrub()),
             ("POST", "compact") => started(self.inspector.compact()),
             ("GET", "types") => json(&self.send_request(NodeRequest::Types).await?),
@@ -134,59 +142,9 @@ impl ClientApi {
 
     /// Acquires the permit for a full scan of the store. The scanning thread must hold it, because the scan
     /// continues even if the client disconnects.
-    fn inspect(&self) -> Result<OwnedSemaphorePermit, AdminError> {
+    pub(super) fn inspect(&self) -> Result<OwnedSemaphorePermit, AdminError> {
         let busy = "the store is already being scanned; try again later";
         Arc::clone(&self.inspecting).try_acquire_owned().map_err(|_| AdminError::new("overloaded", busy))
-    }
-
-    /// Fails if the node is still fetching its data, because the backup would wrongly appear complete.
-    async fn check_has_its_data(&self) -> Result<(), AdminError> {
-        let Some(why) = self.send_request(NodeRequest::LackOfData).await? else { return Ok(()) };
-        Err(AdminError::new(
-            "incomplete",
-            format!("cannot back up yet: {why}; wait with `cartwheel cluster transfers --watch`"),
-        ))
-    }
-
-    async fn back_up(
-        &self,
-        BackupRequest { name }: BackupRequest,
-        query: Option<&str>,
-    ) -> Result<Response, AdminError> {
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-        if name.is_empty() || name.len() > 128 || name.starts_with('.') || !name.bytes().all(is_plain) {
-            let message =
-                format!("name {name:?}; expected 1 to 128 letters, digits, -, _ and ., not starting with .");
-            return Err(AdminError::new("invalid", message));
-        }
-        let permit = self.inspect()?;
-        self.check_has_its_data().await?;
-        let inspector = self.inspector.clone();
-        let to = self.backups.join(name);
-        let path = to.display().to_string();
-        tracing::info!(path, "backup started");
-        let back_up = move || {
-            let _permit = permit;
-            inspector.back_up(&to)
-        };
-        match runtime::blocking(back_up).await {
-            Ok(Ok(Backup { records, bytes })) => {
-                tracing::info!(path, records, bytes, "backup complete");
-                json(&BackupReport { path, records, bytes })
-            }
-            Ok(Err(error @ BackupError::Name { .. })) => Err(AdminError::new("invalid", error.to_string())),
-            Ok(Err(BackupError::Exists { is_own: true, .. })) if query == Some("keep=true") => json(&()),
-            Ok(Err(error @ BackupError::Exists { .. })) => Err(AdminError::new("exists", error.to_string())),
-            Ok(Err(error)) => {
-                let hint = if is_refused(&error) {
-                    "; set `backups` in the node's configuration to a directory that it can write to"
-                } else {
-                    ""
-                };
-                Err(AdminError::new("storage_failed", format!("{error}{hint}")))
-            }
-            Err(_) => Err(AdminError::new("stopping", "the node is stopping")),
-        }
     }
 
     async fn partitions(&self) -> Result<Response, AdminError> {
@@ -209,11 +167,6 @@ pub(super) fn no_such_page(path: &str) -> AdminError {
 
 fn started(number: Option<u64>) -> Result<Response, AdminError> {
     json(&RoundReport { number: number.ok_or_else(|| AdminError::new("stopping", "the node is stopping"))? })
-}
-
-fn is_refused(error: &BackupError) -> bool {
-    use std::io::ErrorKind::{PermissionDenied, ReadOnlyFilesystem};
-    matches!(error, BackupError::Io { source, .. } if matches!(source.kind(), PermissionDenied | ReadOnlyFilesystem))
 }
 
 async fn parse<T: DeserializeOwned>(

@@ -2,6 +2,7 @@
 //! between pages, so a caller can retry any page on any node.
 
 mod import;
+mod replace;
 
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
@@ -21,7 +22,7 @@ use super::{RequestFailure, Response};
 use crate::admin::cluster::AdminError;
 use crate::admin::data::{
     BucketSize, ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, Page,
-    PageRequest, UserBytes, bucket_of,
+    PageRequest, ReplaceRequest, UserBytes, bucket_of,
 };
 use crate::clients::api::new_request_id;
 use crate::clients::connection::ClientConnection;
@@ -51,29 +52,58 @@ impl ClientConnection {
             "size" | "export" => Action::ReadBucket,
             "delete" => Action::DeleteKeys,
             "import" => Action::WriteObject,
+            "replace" => Action::WriteAndReadObject,
+            "backup-header" | "backup-page" => Action::DownloadBackup,
             _ => return Err(no_such_page(&format!("data/{path}")).into()),
         };
         if head.method != Method::POST {
             return Ok(not_allowed("POST"));
         }
-        if path == "import" {
-            // An import writes versions under other actors' dots.
-            principal.authorize(&Access::to(Action::Administer))?;
-            let (request, _memory): (ImportRequest, _) =
-                parse_up_to(&self.api.bodies, head, body, LINE_BYTES_MAX).await?;
-            for KeyLine { bucket_type, bucket, .. } in &request.lines {
-                let bucket = Bucket { bucket_type: bucket_type.0.clone(), name: bucket.0.clone() };
-                principal.authorize(&Access::to_bucket(action, bucket))?;
+        let bodies = &self.api.bodies;
+        match path {
+            "import" => {
+                // An import writes versions under other actors' dots.
+                principal.authorize(&Access::to(Action::Administer))?;
+                let (request, _memory): (ImportRequest, _) =
+                    parse_up_to(bodies, head, body, LINE_BYTES_MAX).await?;
+                admit_lines(principal, action, &request.lines)?;
+                let mut outcomes = self.import(request).await?;
+                if head.uri.query() != Some("expired=true") {
+                    let expired = outcomes.iter_mut().filter(|outcome| **outcome == ImportOutcome::Expired);
+                    expired.for_each(|outcome| *outcome = ImportOutcome::Deleted);
+                }
+                Ok(json(&outcomes)?)
             }
-            let mut outcomes = self.import(request).await?;
-            if head.uri.query() != Some("expired=true") {
-                let expired = outcomes.iter_mut().filter(|outcome| **outcome == ImportOutcome::Expired);
-                expired.for_each(|outcome| *outcome = ImportOutcome::Deleted);
+            "replace" => {
+                principal.authorize(&Access::to(Action::Administer))?;
+                let (request, _memory): (ReplaceRequest, _) =
+                    parse_up_to(bodies, head, body, LINE_BYTES_MAX).await?;
+                admit_lines(principal, action, &request.lines)?;
+                Ok(json(&self.replace(&request).await?)?)
             }
-            return Ok(json(&outcomes)?);
+            "backup-header" => {
+                principal.authorize(&Access::to(action))?;
+                Ok(self.api.backup_header().await?)
+            }
+            "backup-page" => {
+                principal.authorize(&Access::to(action))?;
+                let (request, _) = parse_up_to(bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;
+                Ok(self.api.backup_page(request).await?)
+            }
+            _ => {
+                let (request, _) = parse_up_to(bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;
+                self.handle_page_request(request, path, action, principal).await
+            }
         }
-        let (request, _): (PageRequest, _) =
-            parse_up_to(&self.api.bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;
+    }
+
+    async fn handle_page_request(
+        &self,
+        request: PageRequest,
+        path: &str,
+        action: Action,
+        principal: &Principal,
+    ) -> Result<Response, RequestFailure> {
         let access = match (bucket_of(&request), action) {
             (None, Action::ListBuckets) => Access::to_type(action, request.bucket_type.0.clone()),
             (Some(bucket), _) if action != Action::ListBuckets => Access::to_bucket(action, bucket),
@@ -205,27 +235,45 @@ impl ClientConnection {
     /// Runs the operations concurrently. The answers contain the versions as the core returns them, with data
     /// types unmerged.
     async fn run_all(&self, ops: Vec<(Key, ClientOp)>) -> Result<Vec<Answer>, AdminError> {
+        let steps = ops.into_iter().map(|(key, op)| Step::new(new_request_id(), &key, op, None)).collect();
+        self.run_each(steps).await?.into_iter().collect()
+    }
+
+    /// Like [`Self::run_all`], but returns the result of each step.
+    async fn run_each(&self, steps: Vec<Step>) -> Result<Vec<Result<Answer, AdminError>>, AdminError> {
         let stopping = || AdminError::new("stopping", "the node is stopping");
         let mut responses = Vec::new();
-        for (key, op) in ops {
+        for step in steps {
             let (answer, response) = oneshot::channel();
+            responses.push((step.key.clone(), response));
             let call = ClientCall {
                 // A sloppy read could miss a key, which would then be neither exported nor deleted.
-                step: Step::new(new_request_id(), &key, op, None).unfilled(),
+                step: step.unfilled(),
                 socket: self.socket.clone(),
                 answer,
                 received_at: tokio::time::Instant::now(),
             };
             self.api.client_calls.send(call).await.map_err(|_| stopping())?;
-            responses.push((key, response));
         }
         let mut answers = Vec::new();
         for (key, response) in responses {
             let failed = |Failure { error, .. }| AdminError::new(kind_of(&error), format!("{key}: {error}"));
-            answers.push(response.await.map_err(|_| stopping())?.map_err(failed)?.answer);
+            answers.push(response.await.map_err(|_| stopping())?.map(|reply| reply.answer).map_err(failed));
         }
         Ok(answers)
     }
+}
+
+fn admit_lines(principal: &Principal, action: Action, lines: &[KeyLine]) -> Result<(), RequestFailure> {
+    for KeyLine { bucket_type, bucket, .. } in lines {
+        let bucket = Bucket { bucket_type: bucket_type.0.clone(), name: bucket.0.clone() };
+        principal.authorize(&Access::to_bucket(action, bucket))?;
+    }
+    if lines.len() > KEYS_PER_REQUEST_MAX {
+        let why = format!("{} lines; the limit is {KEYS_PER_REQUEST_MAX}", lines.len());
+        return Err(AdminError::new("invalid", why).into());
+    }
+    Ok(())
 }
 
 /// Returns whether names with `prefix` can come after `name`.

@@ -7,7 +7,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::membership::base_name;
 use cartwheel_core::version::Policy;
-use cartwheel_store::{Identity, Novelty, OpenError, ReadBackError, Store, VerifiedBackup};
+use cartwheel_store::{Identity, Novelty, OpenError, ReadBackError, Store};
 
 use crate::config::Settings;
 use crate::lifecycle::start::open_store;
@@ -97,12 +97,6 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
     };
     let identity = Identity { cluster: file.cluster.clone(), node: file.node.clone() };
     Ok(Store::restore(backup, &file.data, &identity, change)?)
-}
-
-/// Verifies `backup` by reading all of it, calling `progress` with the number of records read so far. The
-/// error describes what is missing or damaged.
-pub fn verify_backup(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
-    Store::verify(backup, progress)
 }
 
 /// Merges those records from the directory `old` that `takes` accepts into the node's data. The node must be

@@ -213,6 +213,11 @@ fn disk(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
             "When the last scrub finished; 0 if none has since startup",
             report.scrubbed_at.unwrap_or(0),
         ),
+        (
+            "backup_timestamp_seconds",
+            "When the last complete backup of this node began; 0 if there was none",
+            report.backed_up_at.unwrap_or(0),
+        ),
     ] {
         out.gauge(name, help, value as f64)?;
     }

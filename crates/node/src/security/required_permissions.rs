@@ -70,6 +70,8 @@ table! {
     QueryIndexAndRead: Granted(&[Index, Get]),
     /// Exporting a page of a bucket, or getting its size.
     ReadBucket: Granted(&[ListKeys, Get]),
+    /// Copying a node's records and its cluster state, which includes the users.
+    DownloadBackup: Granted(&[Admin, ListKeys, Get]),
     /// Deleting a page of a bucket's keys.
     DeleteKeys: Granted(&[ListKeys, Delete]),
     MapReduce: Granted(&[MapReduce]),

@@ -158,9 +158,7 @@ fn string(what: &OperationJson) -> Option<Vec<Bytes>> {
 }
 
 fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
-    let texts =
-        what.plain()?.as_array()?.iter().map(|text| text.as_str().map(|text| Bytes::from(text.to_owned())));
-    texts.collect()
+    Some(plain_set(what.plain()?)?.adds)
 }
 
 /// Encodes a value, for example as `{"type":"set","value":["a"],"context":"..."}`. Only sets and maps need a
@@ -171,13 +169,56 @@ pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -
         let text = BASE64_STANDARD.encode(context);
         format!(",\"context\":\"{text}\"")
     });
-    let value_json = match (!matches!(kind, Kind::Set | Kind::GSet)).then(|| value.to_state()).as_deref() {
+    let value_json = encode_value(value, invalid);
+    format!("{{\"type\":\"{}\",\"value\":{value_json}{}}}", kind_name(kind), context.unwrap_or_default())
+}
+
+/// Encodes only the value, for example as `["a"]`, without losing any bytes.
+pub fn encode_plain(value: &DataType) -> String {
+    encode_value(value, InvalidBytes::Escaped)
+}
+
+fn encode_value(value: &DataType, invalid: InvalidBytes) -> String {
+    match (!matches!(value.kind(), Kind::Set | Kind::GSet)).then(|| value.to_state()).as_deref() {
         Some(State::Counter(counter)) => counter.value().to_string(),
         Some(State::Map(map)) => encode_map(map, invalid),
         Some(State::Hll(hll)) => estimate(hll).to_string(),
         _ => invalid.list(value.elements().map(|(element, _)| element)),
-    };
-    format!("{{\"type\":\"{}\",\"value\":{value_json}{}}}", kind_name(kind), context.unwrap_or_default())
+    }
+}
+
+/// Returns the operation that creates a value from [`encode_plain`], or `None` if it is not of this `kind`.
+/// The estimate of a HyperLogLog says nothing about its elements, so that one is empty.
+pub fn decode_plain(kind: Kind, json: &[u8]) -> Option<Op> {
+    let value: Value = serde_json::from_slice(json).ok()?;
+    Some(match kind {
+        Kind::Counter => Op::Counter(value.as_i64()?),
+        Kind::Set => Op::Set(plain_set(&value)?),
+        Kind::GSet => Op::GSet(plain_set(&value)?.adds),
+        Kind::Map => Op::Map(plain_map(&value)?),
+        Kind::Hll => Op::Hll { precision: cartwheel_core::datatype::PRECISION_MIN, adds: Vec::new() },
+    })
+}
+
+fn plain_set(value: &Value) -> Option<SetOp> {
+    let adds = value.as_array()?.iter().map(|element| Some(Bytes::from(element.as_str()?.to_owned())));
+    Some(SetOp { adds: adds.collect::<Option<_>>()?, removes: Vec::new() })
+}
+
+fn plain_map(value: &Value) -> Option<MapOp> {
+    let mut op = MapOp::default();
+    for (name, value) in value.as_object()? {
+        let Field { name, kind } = field(&Bytes::from(name.clone())).ok()?;
+        let update = match kind {
+            FieldKind::Counter => FieldOp::Counter(value.as_i64()?),
+            FieldKind::Register => FieldOp::Register(value.as_str()?.to_owned().into()),
+            FieldKind::Map => FieldOp::Map(plain_map(value)?),
+            FieldKind::Flag => FieldOp::Flag(if value.as_bool()? { FlagOp::Enable } else { FlagOp::Disable }),
+            FieldKind::Set => FieldOp::Set(plain_set(value)?),
+        };
+        op.updates.push((name, update));
+    }
+    Some(op)
 }
 
 pub fn not_found(kind: Kind) -> String {

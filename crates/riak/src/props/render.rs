@@ -1,4 +1,5 @@
 use cartwheel_core::bucket::{EffectiveProps, Props};
+use cartwheel_core::membership::Cluster;
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Key, Quorum, Status};
 use serde_json::{Map, Value, json};
@@ -23,16 +24,23 @@ pub struct OwnerProps {
 impl OwnerProps {
     /// Returns the properties as a node with this `status` knows them, even if the bucket type is not active.
     pub fn of(status: &Status<'_>, owner: &Owner, claimant: String) -> Self {
-        let cluster = status.cluster();
+        let defaults = status.effective_props_of_type(Key::DEFAULT_TYPE);
+        Self { claimant, ..Self::in_cluster(status.cluster(), &defaults, owner) }
+    }
+
+    /// Like [`Self::of`], for a cluster state and the properties of its default type.
+    pub fn in_cluster(cluster: &Cluster, defaults: &EffectiveProps, owner: &Owner) -> Self {
         let (props, effective_props) = match owner {
-            Owner::Bucket(bucket) => (cluster.props_with_type(bucket), status.effective_props(bucket)),
+            Owner::Bucket(bucket) => {
+                (cluster.props_with_type(bucket), cluster.effective_props_of(bucket, defaults))
+            }
             Owner::Type(name) => {
                 let props = cluster.props_of_type(name).cloned();
-                (props.unwrap_or_else(Props::default), status.effective_props_of_type(name))
+                (props.unwrap_or_else(Props::default), cluster.effective_props_of_type(name, defaults))
             }
         };
-        let riak_defaults = status.effective_props_of_type(Key::DEFAULT_TYPE).policy == Policy::OneValue;
-        Self { props, effective_props, is_active: true, claimant, riak_defaults }
+        let riak_defaults = defaults.policy == Policy::OneValue;
+        Self { props, effective_props, is_active: true, claimant: String::new(), riak_defaults }
     }
 }
 

@@ -12,7 +12,7 @@ impl Database {
     /// Returns the records of a database, provided that all its files have valid checksums.
     pub fn checked_records(
         path: &Path,
-    ) -> Result<impl Iterator<Item = Result<Entry<Slice>, EngineError>>, EngineError> {
+    ) -> Result<impl Iterator<Item = Result<Entry<Slice>, EngineError>> + use<>, EngineError> {
         let trees = try_each(|keyspace| CheckedTree::open(&path.join(keyspace.name())))?;
         let in_tables = trees.each_ref().map(|tree| tree.last_sequence().unwrap_or(0));
         let Replay { recent, found, has_lost_base, .. } = read_journal(path, in_tables)?;

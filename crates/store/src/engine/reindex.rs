@@ -8,8 +8,8 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::expiries::record_of_entry;
 use super::index::decode_index_entry;
 use super::tombstones::reindex_tombstone;
-use super::{Engine, HINT_TOTALS, decode_stored, hint_key, token_range};
-use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Tokens, contains, token_of};
+use super::{Engine, HINT_TOTALS, INDEX_MARKER, UNINDEXED, decode_stored, hint_key, token_range};
+use crate::database::{ALL_TOKENS, Batch, BatchWriter, EngineError, Keyspace, Tokens, contains, token_of};
 
 impl Engine {
     /// Removes the records within `tokens` that had been deleted but have reappeared, and returns how many
@@ -24,6 +24,24 @@ impl Engine {
             }
         }
         writer.finish().map(|()| removed.len())
+    }
+
+    /// Builds all indexes if they were damaged, or if the store was restored from a backup without them.
+    pub fn build_missing_indexes(&self) -> Result<(), EngineError> {
+        if self.db.needs_reindex() {
+            self.rebuild_indexes(&[ALL_TOKENS])?;
+            self.db.finish_reindex()?;
+        }
+        if self.db.get(Keyspace::Meta, UNINDEXED.as_bytes())?.is_none() {
+            return Ok(());
+        }
+        tracing::info!("building the indexes of the restored data");
+        self.rebuild_indexes(&[ALL_TOKENS])?;
+        let mut batch = Batch::default();
+        batch.remove(Keyspace::Meta, UNINDEXED);
+        batch.insert(Keyspace::Meta, super::tombstones::INDEXED, []);
+        batch.insert(Keyspace::Meta, INDEX_MARKER, self.indexing.marker(self.commits()));
+        self.db.write(batch)
     }
 
     /// Rebuilds the entries of all indexes for the keys within `tokens`. Scans every index, but only those

@@ -22,10 +22,12 @@ pub struct Reader {
     /// Whether the header has a space after each separator, in which case spaces around cells are trimmed.
     is_padded: bool,
     pub line: u64,
+    /// Whether all records so far were valid Unicode. Others are read as Latin-1.
+    pub is_unicode: bool,
 }
 
 impl Reader {
-    pub fn open(path: &Path, is_expected: fn(&str) -> bool) -> Result<Self, String> {
+    pub fn open(path: &Path, is_expected: impl Fn(&str) -> bool) -> Result<Self, String> {
         let mut best = None;
         for separator in SEPARATORS {
             let mut reader = Self::at_start(path, separator)?;
@@ -66,6 +68,7 @@ impl Reader {
             names: Vec::new(),
             is_padded: false,
             line: 0,
+            is_unicode: true,
         })
     }
 
@@ -110,6 +113,10 @@ impl Reader {
         field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(field)
     }
 
+    pub fn bytes_read(&self) -> u64 {
+        self.csv.position().byte()
+    }
+
     pub fn is_short(&self) -> bool {
         self.fields().count() < self.names.len()
     }
@@ -134,6 +141,7 @@ impl Reader {
             }
             self.line -= 1;
             let record = StringRecord::from_byte_record(bytes);
+            self.is_unicode &= record.is_ok();
             let record = record.unwrap_or_else(|error| error.into_byte_record().iter().map(decode).collect());
             if !self.record.insert(record).as_slice().trim_start().is_empty() {
                 return Ok(true);

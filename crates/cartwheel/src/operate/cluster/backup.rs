@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 
 use crate::common::client::Client;
 use crate::common::output::{counted, print_line, print_progress, report_failure, spinner, to_json};
-use crate::common::survey::{NodeSurvey, members};
+use crate::common::survey::members;
 
 #[derive(Serialize)]
 struct NodeBackup {
@@ -23,8 +23,9 @@ struct NodeBackup {
 /// reappear after a restore.
 pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode, String> {
     let mut running = JoinSet::new();
-    for NodeSurvey { name: node, http, silent, .. } in members(client).await? {
-        let other_node = silent.map_or_else(|| client.other_node(&http.unwrap_or_default()), Err);
+    for member in members(client).await? {
+        let other_node = member.client(client);
+        let node = member.name;
         let request = BackupRequest { name: name.to_owned() };
         running.spawn(async move {
             let result = async {

@@ -25,6 +25,7 @@ pub fn status(report: &ClusterStatus) -> String {
         table.row(&[name, status, seen, &owns, weight, &or_dash(zone), &peer, &http, &https, &health]);
     }
     let mut lines = vec![headline(cluster), table.to_string()];
+    lines.extend(report.backup_line());
     lines.extend(report.health_lines());
     let has_old_ring = |member: &&MemberReport| {
         ["member", "leaving"].contains(&member.status.as_str()) && !member.knows_ring

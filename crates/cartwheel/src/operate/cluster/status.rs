@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use bytes::Bytes;
+use cartwheel_node::backups::LastBackups;
 use cartwheel_node::{ClusterReport, Endpoint, MemberHealth, MemberReport};
 use http::{Method, StatusCode};
 use serde::Serialize;
 
 use super::show;
 use crate::common::client::Client;
+use crate::common::duration::age;
 use crate::common::output::print_result;
 
 #[derive(Serialize)]
@@ -18,20 +20,48 @@ pub struct ClusterStatus {
     pub cluster: ClusterReport,
     /// The health of each active member, by name. Empty if the queried node's release does not report health.
     health: BTreeMap<String, MemberHealth>,
+    /// Empty if the queried node's release does not report it.
+    backed_up_at: LastBackups,
 }
 
 pub async fn run(client: &Client, json: bool) -> Result<ExitCode, String> {
     let cluster = client.cluster().await?;
-    let response = client.send(Method::GET, "/cartwheel/cluster/health", Bytes::new()).await?;
+    let (response, backups) = tokio::join!(
+        client.send(Method::GET, "/cartwheel/cluster/health", Bytes::new()),
+        client.get("/cartwheel/cluster/backups")
+    );
+    let response = response?;
     let health = if response.status() == StatusCode::NOT_FOUND {
         BTreeMap::new()
     } else {
         client.decode(&response)?
     };
-    print_result(json, &ClusterStatus { cluster, health }, show::status)
+    print_result(
+        json,
+        &ClusterStatus { cluster, health, backed_up_at: backups.unwrap_or_default() },
+        show::status,
+    )
 }
 
 impl ClusterStatus {
+    /// Returns the age of the oldest of the members' last backups, unless no member has reported one.
+    pub fn backup_line(&self) -> Option<String> {
+        let times = self.backed_up_at.values().flatten();
+        let oldest = times.clone().filter(|time| **time > 0).min().or(times.min())?;
+        let mut line = match oldest {
+            0 => "last backup: none (see `cartwheel backup create`)".to_owned(),
+            _ => format!("last backup: {}", age(oldest.saturating_mul(1_000))),
+        };
+        for (name, time) in &self.backed_up_at {
+            match time {
+                None => line += &format!("; unknown for {name}"),
+                Some(0) if *oldest > 0 => line += &format!("; none of {name}"),
+                Some(_) => {}
+            }
+        }
+        Some(line)
+    }
+
     /// Returns the member's cell in the `health` column.
     pub fn health_cell(&self, member: &MemberReport) -> String {
         match self.health.get(&member.name) {

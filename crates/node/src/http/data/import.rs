@@ -1,6 +1,6 @@
 //! Merging of exported keys into the cluster, following the rules in [`cartwheel_core::import`].
 
-use cartwheel_core::bucket::Bucket;
+use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
 use cartwheel_core::version::{SIBLINGS_MAX, Siblings};
 use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
@@ -8,22 +8,19 @@ use cartwheel_riak::props::Owner;
 
 use super::{CALLS_MAX, no_type};
 use crate::admin::cluster::AdminError;
-use crate::admin::data::{ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX};
+use crate::admin::data::{ImportOutcome, ImportRequest, KeyLine};
 use crate::clients::connection::ClientConnection;
 use crate::server::NodeRequest;
 
-struct Incoming {
-    key: Key,
-    state: Siblings,
+pub(super) struct Incoming {
+    pub key: Key,
+    pub state: Siblings,
+    pub props: EffectiveProps,
 }
 
 impl ClientConnection {
     pub(super) async fn import(&self, request: ImportRequest) -> Result<Vec<ImportOutcome>, AdminError> {
-        if request.lines.len() > KEYS_PER_REQUEST_MAX {
-            let why = format!("{} lines; the limit is {KEYS_PER_REQUEST_MAX}", request.lines.len());
-            return Err(AdminError::new("invalid", why));
-        }
-        let (incoming, refusal) = self.decode_lines(&request).await?;
+        let (incoming, refusal) = self.decode_lines(&request.lines).await?;
         let deletes = if request.undelete { Deletes::Undo } else { Deletes::Keep };
         let mut outcomes = Vec::new();
         for batch in incoming.chunks(CALLS_MAX) {
@@ -69,22 +66,25 @@ impl ClientConnection {
     }
 
     /// Decodes lines up to the first invalid one, and returns them along with that line's error.
-    async fn decode_lines(
+    pub(super) async fn decode_lines(
         &self,
-        request: &ImportRequest,
+        lines: &[KeyLine],
     ) -> Result<(Vec<Incoming>, Option<String>), AdminError> {
         let mut all: Vec<Incoming> = Vec::new();
-        for line in &request.lines {
+        for line in lines {
             let (key, state) = match line.decode() {
                 Ok(decoded) => decoded,
                 Err(error) => return Ok((all, Some(error.to_string()))),
             };
             let bucket = Bucket::of(&key);
-            let is_checked = all.last().is_some_and(|last| bucket.contains(&last.key));
-            if !is_checked && self.api.props_of(&Owner::Bucket(bucket)).await?.is_none() {
-                return Ok((all, Some(no_type(key.bucket_type()))));
-            }
-            all.push(Incoming { key, state });
+            let props = match all.iter().rfind(|earlier| bucket.contains(&earlier.key)) {
+                Some(earlier) => earlier.props,
+                None => match self.api.props_of(&Owner::Bucket(bucket)).await? {
+                    Some(found) => found.effective_props,
+                    None => return Ok((all, Some(no_type(key.bucket_type())))),
+                },
+            };
+            all.push(Incoming { key, state, props });
         }
         Ok((all, None))
     }

@@ -307,7 +307,10 @@ async fn every_request_for_pages_of_data_needs_the_right_permissions() {
     let bucket = r#"{"type": "maps", "bucket": "carts"}"#;
     let lines =
         r#"{"lines": [{"type": "maps", "bucket": "carts", "key": "k", "versions": "", "crc32c": 0}]}"#;
-    let requests: [(&str, &str, &[RequiredAccess]); 6] = [
+    let requests: [(&str, &str, &[RequiredAccess]); 9] = [
+        ("backup-header", "{}", &[(&[Admin, ListKeys, Get], "")]),
+        ("backup-page", "{}", &[(&[Admin, ListKeys, Get], "")]),
+        ("replace", lines, &[(&[Admin], ""), (&[Put, Get], "maps/carts")]),
         ("buckets", r#"{"type": "maps"}"#, &[(&[ListBuckets], "maps")]),
         ("keys", bucket, &[(&[ListKeys], "maps/carts")]),
         ("size", bucket, &[(&[ListKeys, Get], "maps/carts")]),

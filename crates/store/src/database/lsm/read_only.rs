@@ -19,7 +19,7 @@ pub struct CheckedTree(Vec<Table>);
 
 impl CheckedTree {
     pub fn open(path: &Path) -> Result<Self, EngineError> {
-        let Caches { cache, files, .. } = Caches::default();
+        let Caches { cache, files, .. } = Caches::for_scans();
         let mut tables = Vec::new();
         for ListedTable { number, checksum, sequence_offset: offset } in list::read(path)? {
             let file = table::path(path, number);
@@ -39,7 +39,10 @@ impl CheckedTree {
         &self,
         recent: Vec<Entry>,
     ) -> impl Iterator<Item = Result<Entry<Slice>, EngineError>> + use<> {
-        last_values(self.0.iter().map(|table| -> Versions { Box::new(table.iter()) }).collect(), recent)
+        // The tables of a run are read one after another, so that memory does not grow with their number.
+        let runs = self.0.chunk_by(|left, right| table::last_key(left) < table::first_key(right));
+        let read = |run: Vec<Table>| -> Versions { Box::new(run.into_iter().flat_map(|table| table.iter())) };
+        last_values(runs.map(Vec::from).map(read).collect(), recent)
     }
 }
 

@@ -41,6 +41,15 @@ impl Default for Caches {
 }
 
 impl Caches {
+    /// Returns caches for tables that are read once, in order.
+    pub fn for_scans() -> Self {
+        Self {
+            cache: Arc::new(Cache::with_capacity_bytes(0)),
+            files: Arc::new(DescriptorTable::new(16)),
+            slack: Slack::default(),
+        }
+    }
+
     /// Opens a tree. Fails if any part of it is missing, so that it is not mistaken for an empty tree.
     pub fn open(&self, path: &Path) -> Result<Tree, EngineError> {
         let mut files = list::read(path)?.into_iter().map(|listed| table::path(path, listed.number));
@@ -148,6 +157,10 @@ impl Tree {
         self.runs().tables().map(lsm_tree::Table::get_highest_seqno).max()
     }
 
+    pub fn last_key(&self) -> Option<super::Slice> {
+        self.runs().tables().map(table::last_key).max().cloned()
+    }
+
     pub fn next_table_number(&self) -> u64 {
         self.table_numbers.get()
     }
@@ -163,7 +176,7 @@ impl Tree {
         if tables.is_empty() { Ok(()) } else { new.install(|runs| runs.add_flush(&tables)) }
     }
 
-    /// Like [`add`](Self::add), but fills the bottom level of an empty tree, so that no merge is needed.
+    /// Like [`add`](Self::add), but appends to the bottom level, so that no merge is needed.
     ///
     /// Tables grow with the data, within `table_bytes`. A backup can be restored to any disk that holds its
     /// data, and that disk needs the space to merge them.
@@ -172,17 +185,17 @@ impl Tree {
         table_bytes: RangeInclusive<u64>,
         entries: impl Iterator<Item = Result<Entry, EngineError>>,
     ) -> Result<(), EngineError> {
-        assert_eq!(self.bytes(), 0, "only an empty tree can be loaded");
+        assert_eq!(self.upper_bytes(), 0, "a tree with flushes cannot be loaded");
         let mut new = NewTables::new(self, Purpose::Merge, *table_bytes.start())?;
         let mut entries = entries.peekable();
         let mut tables = Vec::new();
-        let mut bytes = 0;
+        let mut bytes = self.bytes();
         while entries.peek().is_some() {
+            new.table_bytes = (bytes / LOADED_TABLE_SHARE).clamp(*table_bytes.start(), *table_bytes.end());
             let table = new.write_table(&mut entries)?;
             bytes += table::disk_bytes(&table);
-            new.table_bytes = (bytes / LOADED_TABLE_SHARE).clamp(*table_bytes.start(), *table_bytes.end());
             tables.push(table);
         }
-        new.install(|runs| runs.replace(0, &[], &tables))
+        if tables.is_empty() { Ok(()) } else { new.install(|runs| runs.replace(0, &[], &tables)) }
     }
 }

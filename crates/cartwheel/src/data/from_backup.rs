@@ -1,0 +1,154 @@
+//! Reads the keys of a backup as a get from all its replicas would return them.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use cartwheel_core::bucket::EffectiveProps;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Record;
+use cartwheel_core::membership::Cluster;
+use cartwheel_core::ring::Partition;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Policy, Siblings};
+use cartwheel_core::{Config, Key};
+use cartwheel_node::data::{PropsLine, own_props};
+use cartwheel_store::{EngineError, Store};
+use tempfile::TempDir;
+
+use crate::common::backup_folder::{Manifest, node_backups};
+use crate::common::duration::now_ms;
+use crate::common::output::counted;
+
+/// A disk key, and its record unless that is damaged.
+type Entry = (Bytes, Option<Record>);
+
+struct Replica {
+    path: PathBuf,
+    entries: Box<dyn Iterator<Item = Result<Entry, EngineError>>>,
+    next: Option<Entry>,
+}
+
+pub struct MergedBackup {
+    pub cluster_name: String,
+    cluster: Cluster,
+    defaults: EffectiveProps,
+    nodes: BTreeSet<NodeId>,
+    replicas: Vec<Replica>,
+    damaged_records: usize,
+    now: WallTime,
+    /// Holds the converted copies of format 1 backups.
+    _scratch: Vec<TempDir>,
+}
+
+impl Replica {
+    fn advance(&mut self) -> Result<Option<Entry>, String> {
+        let next = self.entries.next().transpose().map_err(|error| unreadable(&self.path, &error))?;
+        Ok(std::mem::replace(&mut self.next, next))
+    }
+}
+
+fn unreadable(path: &Path, why: &impl std::fmt::Display) -> String {
+    format!("cannot read the backup {}: {why}", path.display())
+}
+
+/// Fails unless `backup` exists, and `output` replaces none of its files.
+pub fn check_paths(backup: &Path, output: &Path) -> Result<(), String> {
+    let dir = backup.canonicalize().map_err(|error| unreadable(backup, &error))?;
+    if output.canonicalize().is_ok_and(|output| output.starts_with(dir)) {
+        return Err(format!("{} is inside the backup; write the export elsewhere", output.display()));
+    }
+    Ok(())
+}
+
+impl MergedBackup {
+    pub fn open(dirs: &[PathBuf]) -> Result<Self, String> {
+        let mut merged: Option<(String, Cluster)> = None;
+        let mut nodes = BTreeSet::new();
+        let mut replicas = Vec::new();
+        let mut scratch = Vec::new();
+        for path in dirs.iter().map(|dir| node_backups(dir)).collect::<Result<Vec<_>, _>>()?.concat() {
+            let owner = Store::owner(&path).map_err(|error| unreadable(&path, &error))?;
+            let cluster = Store::saved_cluster(&path).map_err(|error| unreadable(&path, &error))?;
+            let (owner, cluster) = owner
+                .zip(cluster)
+                .ok_or_else(|| unreadable(&path, &"it has no identity or no cluster state"))?;
+            let (name, state) = merged.get_or_insert_with(|| (owner.cluster.clone(), cluster.clone()));
+            if *name != owner.cluster || !state.is_same_cluster(&cluster) {
+                return Err(format!("{} is from another cluster than the other backups", path.display()));
+            }
+            if !nodes.insert(NodeId::from_name(&owner.node)) {
+                return Err(format!(
+                    "{} is a second backup of {}; give one for each member",
+                    path.display(),
+                    owner.node
+                ));
+            }
+            state.merge(&cluster);
+            let new_folder = &mut || Ok(scratch.push_mut(tempfile::tempdir()?).path().join("engine"));
+            let entries = Store::read_backup(&path, new_folder).map_err(|error| unreadable(&path, &error))?;
+            replicas.push_mut(Replica { path, entries: Box::new(entries), next: None }).advance()?;
+        }
+        let (cluster_name, cluster) = merged.ok_or("no backup was given")?;
+        let mut defaults =
+            EffectiveProps { n: cluster.n, ..Config::new(NodeId(0), cluster.ring.clone()).effective_props() };
+        if Manifest::read(&dirs[0])?.is_some_and(|manifest| manifest.riak_defaults) {
+            defaults.policy = Policy::OneValue;
+        }
+        let now = WallTime(now_ms() * 1_000);
+        Ok(Self {
+            cluster_name,
+            cluster,
+            defaults,
+            nodes,
+            replicas,
+            damaged_records: 0,
+            now,
+            _scratch: scratch,
+        })
+    }
+
+    pub fn props(&self) -> Vec<PropsLine> {
+        own_props(&self.cluster, &self.defaults)
+    }
+
+    /// Returns the next key in token order. It may have been deleted.
+    pub fn next(&mut self) -> Result<Option<(Key, Siblings)>, String> {
+        let heads = self.replicas.iter().filter_map(|replica| replica.next.as_ref());
+        let Some(first) = heads.map(|(disk_key, _)| disk_key).min().cloned() else { return Ok(None) };
+        let key = cartwheel_wire::decode_key(&first)
+            .map_err(|error| format!("the backup has an invalid key: {error}"))?;
+        let policy = self.cluster.effective_props(&key, &self.defaults).policy;
+        let mut state = Siblings::default();
+        for replica in &mut self.replicas {
+            if replica.next.as_ref().is_some_and(|(disk_key, _)| *disk_key == first) {
+                match replica.advance()? {
+                    Some((_, Some(record))) => state = state.merge(&record.siblings, policy),
+                    _ => self.damaged_records += 1,
+                }
+            }
+        }
+        Ok(Some((key, state.expired(self.now).visible(policy))))
+    }
+
+    /// Returns the reasons why keys may be missing or outdated.
+    pub fn doubts(&self) -> Vec<String> {
+        let ring = &self.cluster.ring;
+        let is_absent = |node: &NodeId| !self.nodes.contains(node);
+        let absent = self.cluster.active().filter(is_absent).count();
+        let homes = (0..ring.partitions()).map(|number| ring.read_homes(Partition(number), self.cluster.n));
+        let uncovered = homes.filter(|homes| homes.iter().all(is_absent)).count();
+        let doubts = [
+            (
+                absent,
+                format!("the backup lacks {}; repeat --from-backup for each", counted(absent, "member")),
+            ),
+            (uncovered, format!("it has no replica at all of {}", counted(uncovered, "partition"))),
+            (
+                self.damaged_records,
+                format!("the backup has {}", counted(self.damaged_records, "damaged record")),
+            ),
+        ];
+        doubts.into_iter().filter(|(count, _)| *count > 0).map(|(_, doubt)| doubt).collect()
+    }
+}

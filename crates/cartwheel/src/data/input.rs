@@ -1,0 +1,150 @@
+//! The file or pipe that `cartwheel import` reads.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Chain, Cursor, IsTerminal, Read};
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+
+use cartwheel_node::data::LINE_BYTES_MAX;
+
+use super::export_file::is_standard_stream;
+use super::plain::Format;
+
+/// How much of a file is examined to detect its format.
+const START_BYTES_MAX: u64 = 64 << 10;
+
+pub struct Input {
+    /// The first line, which was read ahead, and the rest.
+    bytes: Chain<Cursor<Vec<u8>>, BufReader<File>>,
+    path: PathBuf,
+    name: String,
+    /// The size of the file, if it is known.
+    pub size: Option<u64>,
+    pub bytes_read: u64,
+    /// The number of the last line that was read.
+    pub line: u64,
+}
+
+impl Input {
+    pub fn open(path: &Path) -> Result<Self, String> {
+        let (file, name) = if is_standard_stream(path) {
+            if io::stdin().is_terminal() {
+                return Err("specify a file, or pipe an export into `-`".into());
+            }
+            (io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".to_owned())
+        } else {
+            (File::open(path), path.display().to_string())
+        };
+        let file = file.map_err(|error| format!("{name}: cannot read: {error}"))?;
+        let size = file.metadata().ok().filter(std::fs::Metadata::is_file).map(|found| found.len());
+        let bytes = Cursor::default().chain(BufReader::new(file));
+        Ok(Self { bytes, path: path.to_owned(), name, size, bytes_read: 0, line: 0 })
+    }
+
+    /// Checks the start of the file, and returns its format unless the user has `stated` one. `is_plain` is
+    /// whether the user has given options for plain data.
+    pub fn detect_format(&mut self, stated: Option<Format>, is_plain: bool) -> Result<Format, String> {
+        let (ahead, rest) = self.bytes.get_mut();
+        let ahead = ahead.get_mut();
+        let mut rest = rest.take(START_BYTES_MAX);
+        while trimmed(ahead).is_empty() {
+            match rest.read_until(b'\n', ahead) {
+                Ok(0) => return Err(format!("{} is empty", self.name)),
+                Ok(_) => {}
+                Err(error) => return Err(format!("{}: cannot read: {error}", self.name)),
+            }
+        }
+        let start = trimmed(ahead);
+        let text = String::from_utf8_lossy(start).replace(['\0', char::REPLACEMENT_CHARACTER], "");
+        let has_field = |name: &str| text.contains(&format!("\"{name}\":"));
+        let extension = self.path.extension().unwrap_or_default().to_ascii_lowercase();
+        let format = stated.unwrap_or(if !text.starts_with(['{', '[']) {
+            let is_csv = is_plain || extension == "csv" || extension == "tsv" || text.starts_with("bucket");
+            if is_csv { Format::Csv } else { Format::Export }
+        } else if !text.contains("\"cartwheel_export\"")
+            && (is_plain || has_field("value") || !(has_field("crc32c") || has_field("props")))
+        {
+            Format::Jsonl
+        } else {
+            Format::Export
+        });
+        let problem = match start {
+            [b'P', b'K', 3, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] if format == Format::Csv => {
+                "the file is a workbook or an archive; save the sheet as \"CSV UTF-8\""
+            }
+            [0x1f, 0x8b, ..]
+            | [0x28, 0xb5, 0x2f, 0xfd, ..]
+            | [0xfd, b'7', b'z', ..]
+            | [b'P', b'K', 3, ..] => {
+                "the file is compressed; decompress it, for example with `zcat FILE | cartwheel import -`"
+            }
+            _ if format == Format::Csv => return Ok(format),
+            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..] => {
+                "the file is in UTF-16; save it as UTF-8"
+            }
+            b"{" => "each JSON object must be on one line; reformat the file with `jq -c .`",
+            [b'[', ..] => "expected one JSON object on each line; convert an array with `jq -c '.[]'`",
+            [b'{', ..] if start.contains(&b'\r') => "the lines end with a bare CR; expected LF or CRLF",
+            [b'{', ..] => return Ok(format),
+            _ => {
+                "expected an export header, the line that contains `cartwheel_export`; for CSV, give --bucket"
+            }
+        };
+        Err(self.error_at(1, problem))
+    }
+
+    /// Returns the next line that is not blank.
+    pub fn next_line(&mut self) -> Result<Option<Vec<u8>>, String> {
+        loop {
+            let mut bytes = Vec::new();
+            let read = self.bytes.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut bytes);
+            if read.map_err(|error| format!("cannot read: {error}"))? == 0 {
+                return Ok(None);
+            }
+            self.line += 1;
+            self.bytes_read += bytes.len() as u64;
+            if bytes.len() == LINE_BYTES_MAX {
+                return Err(format!("the line is too long: the limit is {LINE_BYTES_MAX} bytes"));
+            }
+            if !trimmed(&bytes).is_empty() {
+                return Ok(Some(trimmed(&bytes).to_vec()));
+            }
+        }
+    }
+
+    /// Calls `open` with a path that can be read several times. A pipe is copied to a temporary file for that.
+    pub fn reopen<T>(&mut self, open: impl FnOnce(&Path) -> Result<T, String>) -> Result<T, String> {
+        let opened = if self.size.is_some() && !is_standard_stream(&self.path) {
+            open(&self.path)
+        } else {
+            let copy = tempfile::NamedTempFile::new()
+                .and_then(|mut copy| io::copy(&mut self.bytes, &mut copy).and(Ok(copy)));
+            copy.map_err(|error| format!("cannot make a temporary copy: {error}"))
+                .and_then(|copy| open(copy.path()))
+        };
+        opened.map_err(|why| format!("{}: {why}", self.name))
+    }
+
+    /// Returns a message about the last line that was read.
+    pub fn error(&self, why: &str) -> String {
+        self.error_at(self.line, why)
+    }
+
+    pub fn error_at(&self, line: u64, why: &str) -> String {
+        format!("{}, line {line}: {why}", self.name)
+    }
+}
+
+fn trimmed(line: &[u8]) -> &[u8] {
+    line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii()
+}
+
+pub fn json_error(error: &serde_json::Error) -> String {
+    if error.is_eof() {
+        "incomplete JSON: the line was truncated or split across several lines".to_owned()
+    } else if error.is_data() {
+        "expected a JSON object".to_owned()
+    } else {
+        format!("invalid JSON at column {}", error.column())
+    }
+}

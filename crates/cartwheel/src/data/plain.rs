@@ -1,0 +1,148 @@
+//! Plain data: CSV and JSON Lines with one value in each row, which other programs can read and write.
+
+mod reader;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use cartwheel_core::datatype::{DataType, Kind, Mutation};
+use cartwheel_core::id::{NodeId, RequestId, StoreId};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_core::{Answer, Key};
+use cartwheel_node::data::shown;
+use cartwheel_riak::content::Content;
+use cartwheel_riak::datatype::{json, kind_name};
+use serde::de::IgnoredAny;
+
+pub use self::reader::{Columns, Reader};
+
+/// The columns of an export. `base64` lists those of the first five that are in base64, and `siblings` is the
+/// number of consecutive rows that belong to the key.
+pub const COLUMNS: [&str; 8] =
+    ["bucket_type", "bucket", "key", "value", "content_type", "datatype", "siblings", "base64"];
+
+const JSON: &str = "application/json";
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Format {
+    /// Everything about a key, in a form that only Cartwheel reads.
+    Export,
+    /// Plain values in JSON Lines.
+    #[value(alias = "ndjson")]
+    Jsonl,
+    /// Plain values in CSV.
+    Csv,
+}
+
+/// One value of a key.
+struct Row {
+    key: Key,
+    value: Vec<u8>,
+    content_type: Option<Vec<u8>>,
+    datatype: Option<Kind>,
+    siblings: usize,
+}
+
+/// Returns the lines for the values of a key.
+pub fn lines(key: &Key, state: &Siblings, format: Format) -> Result<Vec<u8>, String> {
+    let versions = shown(Answer::new(state, Policy::KeepSiblings, None, Vec::new()));
+    let mut lines = Vec::new();
+    for version in &versions {
+        let (value, content_type, datatype) = match &version.value {
+            Value::Data(data) => {
+                let content = Content::from_data(data).map_err(|error| format!("{key}: {error}"))?;
+                (content.value.into(), content.content_type.map(Vec::from), None)
+            }
+            Value::DataType(value) => (json::encode_plain(value).into(), None, Some(value.kind())),
+            Value::Tombstone => continue,
+        };
+        let row = Row { key: key.clone(), value, content_type, datatype, siblings: versions.len() };
+        lines.extend(match format {
+            Format::Csv => cartwheel_tables::csv_file::line(row.cells(format)),
+            _ => row.json_line().into(),
+        });
+    }
+    Ok(lines)
+}
+
+impl Row {
+    /// Returns a cell for each of the [`COLUMNS`].
+    fn cells(&self, format: Format) -> Vec<String> {
+        let content_type = self.content_type.as_deref().unwrap_or_default();
+        let parts = [self.key.bucket_type(), self.key.bucket(), self.key.key(), &self.value, content_type];
+        let mut cells = Vec::new();
+        let mut encoded = Vec::new();
+        for (bytes, column) in parts.into_iter().zip(COLUMNS) {
+            // Programs that read CSV change line ends, and stop at a NUL.
+            match str::from_utf8(bytes) {
+                Ok(text) if format != Format::Csv || !text.contains(['\r', '\0']) => {
+                    cells.push(text.to_owned())
+                }
+                _ => {
+                    cells.push(BASE64_STANDARD.encode(bytes));
+                    encoded.push(column);
+                }
+            }
+        }
+        let siblings = if self.siblings > 1 { self.siblings.to_string() } else { String::new() };
+        cells.extend([self.datatype.map_or("", kind_name).to_owned(), siblings, encoded.join(" ")]);
+        cells
+    }
+
+    fn json_line(&self) -> String {
+        let mut fields = Vec::new();
+        for (column, cell) in COLUMNS.into_iter().zip(self.cells(Format::Jsonl)) {
+            let json = match column {
+                // JSON has line breaks only between its tokens.
+                "value" if self.has_json_value() => cell.trim().replace(['\r', '\n'], ""),
+                _ if cell.is_empty() && column != "value" => continue,
+                "siblings" => cell,
+                _ => serde_json::Value::from(cell).to_string(),
+            };
+            fields.push(format!("\"{column}\":{json}"));
+        }
+        format!("{{{}}}\n", fields.join(","))
+    }
+
+    /// Returns whether the value is embedded as JSON. A string always stands for its own text, and `null` for
+    /// a missing value.
+    fn has_json_value(&self) -> bool {
+        let content_type = self.content_type.as_deref().unwrap_or_default();
+        let is_declared = content_type.starts_with(JSON.as_bytes()) || content_type.ends_with(b"+json");
+        let is_valid = |text: &str| {
+            !text.trim_start().starts_with(['"', 'n']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+        };
+        self.datatype.is_some() || (is_declared && str::from_utf8(&self.value).is_ok_and(is_valid))
+    }
+
+    /// Wraps the value in a version. Its dot only tells it from its siblings, and is never stored.
+    fn into_version(self, sibling: u64) -> Result<Version, String> {
+        let dot = Dot {
+            actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 },
+            counter: sibling + 1,
+        };
+        let request = RequestId(dot.counter.into());
+        let value = match self.datatype {
+            None => Content {
+                value: self.value.into(),
+                content_type: self.content_type.map(Into::into),
+                ..Content::default()
+            }
+            .to_value(),
+            Some(kind) => {
+                let op = json::decode_plain(kind, &self.value)
+                    .ok_or_else(|| format!("expected a {} as `cartwheel get` prints it", kind_name(kind)))?;
+                let mut value = DataType::new(kind);
+                value.apply(&Mutation { op, context: None }, dot, request).map_err(|why| why.to_string())?;
+                Value::DataType(value.into())
+            }
+        };
+        Ok(Version {
+            dot,
+            past: VersionVector::EMPTY,
+            request,
+            written_at: WallTime(0),
+            value,
+            expiry: Expiry::NEVER,
+        })
+    }
+}

@@ -1,0 +1,71 @@
+//! `cartwheel backup verify` checks a backup without restoring it.
+
+use std::path::Path;
+
+use cartwheel_store::{Store, VerifiedBackup};
+
+use crate::common::backup_folder::{Manifest, member_folder, node_backups};
+use crate::common::duration::date;
+use crate::common::output::{CommandResult, counted, print_success, report_failure, spinner};
+
+pub fn run(backup: &Path) -> CommandResult {
+    if !backup.is_dir() {
+        let path = backup.display();
+        return Err(
+            format!("{path} is not a directory; specify one created by `cartwheel backup create`").into()
+        );
+    }
+    match verify_all(backup) {
+        Ok(lines) => print_success(&lines.join("\n")),
+        Err(why) => Ok(report_failure(&why)),
+    }
+}
+
+/// Verifies the backup of each node in `dir`, and returns a line about each.
+pub fn verify_all(dir: &Path) -> Result<Vec<String>, String> {
+    let manifest = Manifest::read(dir)?;
+    let bar = spinner("{human_pos} records checked in {msg}");
+    let mut lines = Vec::new();
+    for backup in node_backups(dir)? {
+        let path = backup.display();
+        bar.set_message(path.to_string());
+        let verified = Store::verify(&backup, |records| bar.set_position(records)).map_err(|why| {
+            format!("{path} cannot be restored: {why}; copy it again, or use another backup")
+        })?;
+        if let Some(manifest) = &manifest {
+            let copied = manifest.members.get(&verified.owner.node).and_then(|member| member.copied);
+            if member_folder(dir, &verified.owner.node) != backup
+                || copied.map(|copied| copied.records) != verified.records
+            {
+                return Err(format!("{path} does not belong to this backup; copy it again"));
+            }
+        }
+        lines.push(format!("{path} {}", describe(&verified)));
+    }
+    if let Some(manifest) = manifest {
+        lines.push(format!("{} is complete, and began at {}.", dir.display(), date(manifest.began_ms)));
+    }
+    Ok(lines)
+}
+
+fn describe(
+    VerifiedBackup { owner, records, damaged_records, has_cluster_state }: &VerifiedBackup,
+) -> String {
+    let mut text = format!("is a backup of node {:?} of cluster {:?}. ", owner.node, owner.cluster);
+    text += &match records {
+        Some(records) => {
+            format!("Its files are intact and contain {}.", counted(*records as usize, "record"))
+        }
+        None => "Its tables are intact. It has format 1, so only `cartwheel restore` checks the rest.".into(),
+    };
+    if *damaged_records > 0 {
+        text += &format!(
+            " The node had {} when it made the backup.",
+            counted(*damaged_records as usize, "damaged record")
+        );
+    }
+    if !has_cluster_state {
+        text += " It has no `cluster` file, and therefore no members, bucket types or users.";
+    }
+    text
+}

@@ -1,0 +1,98 @@
+//! Tests exports and imports of plain CSV and JSON Lines.
+
+use std::fs;
+
+use serde_json::json;
+
+use crate::cluster::{Cluster, Node};
+use crate::data_commands::{create_type, run, run_json};
+use crate::export::path_in;
+use crate::http::get;
+
+pub fn sorted_lines(text: &str) -> Vec<String> {
+    let mut lines: Vec<String> = text.lines().map(String::from).collect();
+    lines.sort();
+    lines
+}
+
+/// Returns all values in the cluster.
+pub fn contents(node: &Node) -> Vec<String> {
+    sorted_lines(&run(node, &["export", "-", "--format", "jsonl"], 0).0)
+}
+
+fn single_node() -> Cluster {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    create_type(&cluster, "maps", &json!({ "datatype": "map" }));
+    cluster
+}
+
+/// Returns what the import prints to standard error.
+fn import(cluster: &Cluster, content: impl AsRef<[u8]>, options: &[&str], status: i32) -> String {
+    let file = path_in(cluster, "input");
+    fs::write(&file, content).unwrap();
+    run(&cluster.nodes[0], &[&["import", &file], options].concat(), status).1
+}
+
+#[test]
+fn awkward_values_survive_both_formats() {
+    let lines = r##"{"bucket_type":"default","bucket":"b","key":"=A1","value":"@SUM(1)","content_type":"text/plain"}
+{"bucket_type":"default","bucket":"b","key":" 007 ","value":"'=quoted, \"twice\"\n","content_type":"text/plain"}
+{"bucket_type":"default","bucket":"b","key":"#","value":"","content_type":"text/plain"}
+{"bucket_type":"default","bucket":"b","key":"cr","value":"a\r\nb","content_type":"text/plain"}
+{"bucket_type":"default","bucket":"b","key":"/w==","value":"/wo=","content_type":"image/png","base64":"key value"}
+{"bucket_type":"default","bucket":"b","key":"json","value":{"z":1.10,"a":12345678901234567890123},"content_type":"application/json"}
+{"bucket_type":"default","bucket":"b","key":"null","value":"null","content_type":"application/json"}
+{"bucket_type":"default","bucket":"b","key":"two","value":"milk","content_type":"text/plain","siblings":2}
+{"bucket_type":"default","bucket":"b","key":"two","value":"tea","content_type":"text/plain","siblings":2}
+{"bucket_type":"maps","bucket":"b","key":"k","value":{"a_counter":-3,"b_flag":false,"c_set":["x"]},"datatype":"map"}"##;
+    let source = single_node();
+    import(&source, lines, &[], 0);
+    assert_eq!(contents(&source.nodes[0]), sorted_lines(lines));
+
+    let file = path_in(&source, "all.csv");
+    run(&source.nodes[0], &["export", &file], 0);
+    assert!(fs::read_to_string(&file).unwrap().contains("default,b,'=A1,'@SUM(1),"));
+    let target = single_node();
+    assert_eq!(run_json(&target.nodes[0], &["import", &file], 0)["imported"], 9);
+    assert_eq!(run_json(&target.nodes[0], &["import", &file], 0)["unchanged"], 9);
+    assert_eq!(contents(&target.nodes[0]), sorted_lines(lines));
+}
+
+#[test]
+fn rows_replace_values_and_keep_their_details() {
+    let cluster = single_node();
+    let node = &cluster.nodes[0];
+    let value = |key: &str| get(node.http, &format!("/buckets/b/keys/{key}")).unwrap().values();
+    run(node, &["put", "b", "1", "old", "--index", "town_bin=Ulm", "--ttl", "1h"], 0);
+    import(&cluster, "key,value\n1,new\n", &["-b", "b", "--dry-run"], 0);
+    assert_eq!(value("1"), ["old"]);
+    import(&cluster, "\u{feff}Stock\r\nKey;Value\r\n1;first\r\n\r\n1;last\r\n", &["-b", "b"], 0);
+    assert_eq!(value("1"), ["last"]);
+    let details = run_json(node, &["get", "b", "1"], 0).to_string();
+    assert!(details.contains("Ulm") && !details.contains(r#""expires":null"#), "{details}");
+
+    import(&cluster, "id,zip\n2,01067\n", &["-b", "b", "--key-column", "id"], 0);
+    assert_eq!(value("2"), [r#"{"id":"2","zip":"01067"}"#]);
+    import(&cluster, r#"{"name": "Ann", "id": 3}"#, &["-b", "b", "--key-column", "id"], 0);
+    assert_eq!(value("3"), [r#"{"name": "Ann", "id": 3}"#]);
+}
+
+#[test]
+fn a_bad_line_is_named() {
+    let cluster = single_node();
+    for (content, problem) in [
+        (&b"id,value\n1,a\n"[..], "line 1: there is no column `key`"),
+        (b"key,value\n1,a\n2\n", "line 3: the row has fewer cells"),
+        (b"key,value\n1,a,b\n", "line 2: the row has 3 cells"),
+        (b"key,value\n,a\n", "line 2: `key` must be"),
+        (b"key,value\n1,5 \x80\n", "line 2: the file is not in UTF-8"),
+        (b"key,value,price\n1,a,2\n", "line 2: unknown column `price`"),
+        (b"bucket,key,value\nx,1,a\ny,1,a\n", "line 3: the file has several buckets"),
+        (b"{\"key\":1,\"value\":1}\n\n{\"key\":2}", "line 3: `value` is missing"),
+        (b"{\"key\":1,\"value\":1}\n{\"key\":", "line 2: incomplete JSON"),
+        (b"[{\"key\":1}]", "line 1: expected one JSON object on each line"),
+    ] {
+        let errors = import(&cluster, content, &["-b", "b"], 2);
+        assert!(errors.contains(problem), "{errors}");
+    }
+}

@@ -1,0 +1,117 @@
+//! Tests undoing a bad deploy from a backup.
+
+use std::ops::Range;
+use std::time::SystemTime;
+
+use serde_json::json;
+
+use crate::cluster::Cluster;
+use crate::data_commands::{JSON, create_type, run, run_json, set_props};
+use crate::export::{TYPES, in_parallel, path_in};
+use crate::http::{get, put, send};
+use crate::plain_data::contents;
+
+fn now() -> String {
+    humantime::format_rfc3339_micros(SystemTime::now()).to_string()
+}
+
+fn path(key: usize) -> String {
+    format!("/buckets/{}/keys/{key}", ["siblings", "one", "lww"][key % 3])
+}
+
+/// Deletes the keys if there is no `value`.
+fn write(cluster: &Cluster, keys: Range<usize>, value: Option<&str>) {
+    in_parallel(keys.len(), |index| {
+        let node = cluster.http(index % 3);
+        let path = path(keys.start + index);
+        let response = match value {
+            Some(value) => put(node, &format!("{path}?w=all"), get(node, &path).unwrap().vclock(), value),
+            None => send(node, "DELETE", &format!("{path}?w=all"), &[], ""),
+        };
+        assert_eq!(response.unwrap().status, 204);
+    });
+}
+
+fn export_from_new_backup(cluster: &Cluster) -> String {
+    let backup = path_in(cluster, "monday");
+    let file = path_in(cluster, "good.jsonl");
+    run(&cluster.nodes[0], &["backup", "create", &backup], 0);
+    run(&cluster.nodes[0], &["export", &file, "--from-backup", &backup], 0);
+    file
+}
+
+#[test]
+fn a_bad_deploy_is_undone_and_good_writes_stay() {
+    let cluster = Cluster::of_three();
+    let node = &cluster.nodes[0];
+    set_props(node, "one", &json!({ "allow_mult": false }));
+    set_props(node, "lww", &json!({ "allow_mult": false, "last_write_wins": true }));
+    write(&cluster, 0..720, Some("old"));
+    let file = export_from_new_backup(&cluster);
+    write(&cluster, 700..705, Some("good"));
+    write(&cluster, 705..710, None);
+    let since = now();
+    write(&cluster, 0..200, None);
+    write(&cluster, 200..650, Some("bad"));
+    run(node, &["put", "junk", "new", "bad", "-w", "all"], 0);
+    let until = now();
+    write(&cluster, 600..700, Some("good"));
+
+    let rollback = ["import", &file, "--rollback", "--since", &since, "--until", &until];
+    let (preview, _) = run(node, &[&rollback[..], &["--dry-run"]].concat(), 0);
+    assert!(
+        preview.contains("would roll back 600 keys") && preview.contains("not_in_file  junk new"),
+        "{preview}"
+    );
+    let names = ["replaced", "undeleted", "later", "earlier", "unchanged", "not_in_file"];
+    for expected in [[400, 200, 100, 10, 10, 1], [0, 0, 100, 10, 610, 1]] {
+        let counts = run_json(node, &rollback, 0);
+        assert_eq!(names.map(|name| &counts[name]), expected);
+    }
+    in_parallel(720, |key| {
+        let found = get(cluster.http(1), &path(key)).unwrap();
+        match key {
+            600..705 => assert_eq!((found.status, &*found.body), (200, "good"), "{key}"),
+            705..710 => assert_eq!(found.status, 404),
+            _ => assert_eq!((found.status, &*found.body), (200, "old"), "{key}"),
+        }
+    });
+}
+
+#[test]
+fn data_types_are_rolled_back_unless_they_can_only_grow() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    let change = |kind: &str, key: &str, word: &str| {
+        let op = match kind {
+            "counter" => json!(word.len()),
+            "map" => json!({ "update": {
+                "a_register": word, "b_counter": 2, format!("{word}_flag"): "enable",
+                "c_map": { "update": { "d_set": { "add": word } } },
+            } }),
+            _ => json!({ "add": word }),
+        };
+        let path = format!("/types/{kind}/buckets/b/datatypes/{key}");
+        assert_eq!(send(node.http, "POST", &path, &[JSON], &op.to_string()).unwrap().status, 204);
+    };
+    for kind in TYPES {
+        create_type(&cluster, kind, &json!({ "datatype": kind }));
+        change(kind, "changed", "good");
+        change(kind, "deleted", "good");
+    }
+    let good = contents(node);
+    let file = export_from_new_backup(&cluster);
+    let since = now();
+    for kind in TYPES {
+        change(kind, "changed", "bad");
+        run(node, &["delete", "-t", kind, "b", "deleted"], 0);
+    }
+    for expected in [[3, 5, 2], [0, 0, 2]] {
+        let counts = run_json(node, &["import", &file, "--rollback", "--since", &since, "--until", "now"], 1);
+        assert_eq!(["replaced", "undeleted", "failed"].map(|name| &counts[name]), expected, "{counts}");
+    }
+    let mut wrong = contents(node);
+    assert_eq!(wrong.len(), good.len());
+    wrong.retain(|line| !good.contains(line));
+    assert!(wrong.len() == 2 && wrong[0].contains("gset") && wrong[1].contains("hll"), "{wrong:?}");
+}

@@ -1,0 +1,272 @@
+//! Decides which writes give a key the values of a file, for rollbacks and imports of plain data. This module
+//! has no side effects.
+
+#[cfg(test)]
+mod tests;
+
+use cartwheel_core::bucket::EffectiveProps;
+use cartwheel_core::datatype::{DataType, Kind, Op};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Context, Expiry, Policy, Siblings, Value, Version};
+use cartwheel_core::{Answer, ClientOp, WriteOptions};
+use cartwheel_riak::content::Content;
+use cartwheel_riak::datatype::edit::{self, Unreachable};
+use cartwheel_riak::datatype::kind_of;
+use serde::{Deserialize, Serialize};
+
+use super::KeyLine;
+
+/// A rewritten value gets its expiry as a time to live, so the two can differ by the time that a put takes.
+const EXPIRY_TOLERANCE_US: u64 = 60_000_000;
+
+/// `POST /cartwheel/data/replace`. Each key may appear once.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ReplaceRequest {
+    pub lines: Vec<KeyLine>,
+    /// Whether only the values and content types of the lines have a meaning.
+    pub plain: bool,
+    /// Restricts the request to keys that were last written in this time.
+    pub window: Option<Window>,
+    /// Whether a key without a tombstone counts as deleted within the window.
+    pub undelete: bool,
+    pub dry_run: bool,
+    /// A random number that stays the same if the request is repeated.
+    pub nonce: u64,
+}
+
+/// A period in microseconds since the Unix epoch, including both ends.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Window {
+    pub since_us: u64,
+    pub until_us: u64,
+}
+
+/// The result for one key. The response lists outcomes in order, and stops at the first `Refused`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReplaceOutcome {
+    /// The key had no value.
+    Created,
+    Replaced,
+    Unchanged,
+    /// The key differs, but was last written before the window.
+    Earlier,
+    /// The key differs, but was last written after the window.
+    Later,
+    /// The key has no tombstone that would tell when it was deleted.
+    Missing,
+    Expired,
+    /// The key cannot get these values.
+    Failed(String),
+    /// The line is invalid.
+    Refused(String),
+}
+
+/// One key of a request.
+pub(crate) struct Replacement<'a> {
+    pub request: &'a ReplaceRequest,
+    pub file: &'a Siblings,
+    /// The response to a get of the key.
+    pub held: &'a Answer,
+    pub props: &'a EffectiveProps,
+    pub now: WallTime,
+}
+
+impl Replacement<'_> {
+    /// Returns the outcome, and the writes that bring it about if they succeed one after another.
+    pub fn plan(&self) -> (ReplaceOutcome, Vec<ClientOp>) {
+        let file = self.file.expired(self.now);
+        if !file.is_found() {
+            return (ReplaceOutcome::Expired, Vec::new());
+        }
+        let held = shown(self.held.clone());
+        let state = self.wanted_state(&file, &held);
+        let wanted = shown(Answer::new(&state, Policy::KeepSiblings, None, Vec::new()));
+        if self.is_same(&held, &wanted) {
+            let is_from_file = self.request.plain || state.is_same_set(&file);
+            let is_unchanged = is_from_file || self.is_same(&held, file.versions());
+            return (
+                if is_unchanged { ReplaceOutcome::Unchanged } else { ReplaceOutcome::Earlier },
+                Vec::new(),
+            );
+        }
+        if let Some(outcome) = self.outside_window(&wanted) {
+            return (outcome, Vec::new());
+        }
+        match self.writes(&state, &held, &wanted) {
+            Ok(writes) if self.held.siblings.is_found() => (ReplaceOutcome::Replaced, writes),
+            Ok(writes) => (ReplaceOutcome::Created, writes),
+            Err(why) => (ReplaceOutcome::Failed(why), Vec::new()),
+        }
+    }
+
+    fn wanted_state(&self, file: &Siblings, held: &[Version]) -> Siblings {
+        if self.request.plain {
+            let latest = held.iter().max_by_key(|version| version.written_at);
+            let versions = file.versions().iter().map(|version| {
+                let same = held.iter().find(|held| with_details_of(version, Some(held)).value == held.value);
+                with_details_of(version, same.or(latest))
+            });
+            return Siblings::from_versions(versions.collect());
+        }
+        // A sibling from between the export and the window is a good write, which must stay.
+        let since_us = self.request.window.map_or(0, |window| window.since_us);
+        let earlier = self.held.siblings.versions().iter().filter(|version| version.written_at.0 < since_us);
+        let policy = self.props.policy;
+        file.merge(&Siblings::from_versions(earlier.cloned().collect()), policy).visible(policy)
+    }
+
+    fn is_same(&self, held: &[Version], wanted: &[Version]) -> bool {
+        let all_within =
+            |some: &[Version], others: &[Version]| some.iter().all(|version| contains(others, version));
+        // Clients see a delete that is concurrent with a value as a sibling.
+        let has_new_delete = !wanted.is_empty()
+            && self.props.datatype.is_none()
+            && held.iter().all(|version| matches!(version.value, Value::Data(_)))
+            && self.held.siblings.versions().iter().any(|version| self.is_delete_in_window(version));
+        held.len() == wanted.len() && all_within(held, wanted) && all_within(wanted, held) && !has_new_delete
+    }
+
+    fn is_delete_in_window(&self, version: &Version) -> bool {
+        let is_within = |window: Window| (window.since_us..=window.until_us).contains(&version.written_at.0);
+        version.value == Value::Tombstone
+            && !version.has_expired()
+            && self.request.window.is_some_and(is_within)
+    }
+
+    fn outside_window(&self, wanted: &[Version]) -> Option<ReplaceOutcome> {
+        let window = self.request.window?;
+        let versions = self.held.siblings.versions();
+        // The wanted values may come from a run that was interrupted between two siblings.
+        let unwanted = versions.iter().filter(|version| !contains(wanted, version));
+        let written_at = |version: &Version| version.written_at.0;
+        match unwanted
+            .map(written_at)
+            .max()
+            .or_else(|| versions.iter().map(written_at).filter(|time| *time >= window.since_us).min())
+        {
+            None if versions.is_empty() => (!self.request.undelete).then_some(ReplaceOutcome::Missing),
+            Some(time) if time > window.until_us => Some(ReplaceOutcome::Later),
+            Some(time) if time >= window.since_us => None,
+            _ => Some(ReplaceOutcome::Earlier),
+        }
+    }
+
+    fn writes(
+        &self,
+        state: &Siblings,
+        held: &[Version],
+        wanted: &[Version],
+    ) -> Result<Vec<ClientOp>, String> {
+        let context = self.held.context();
+        // These versions replace exactly the context, and are dated just after it.
+        let backdated = || {
+            vec![ClientOp::Merge { siblings: state.undeleted(&context), options: WriteOptions::default() }]
+        };
+        if let [version @ Version { value: Value::DataType(value), .. }] = wanted {
+            if value.kind() == Kind::Hll && held.is_empty() && !self.request.plain {
+                return Ok(backdated());
+            }
+            let op = self.operation(held, value).map_err(|why| why.to_string())?;
+            let context =
+                (!held.is_empty() && matches!(value.kind(), Kind::Set | Kind::Map)).then_some(context);
+            return Ok(vec![ClientOp::Update { op, context, options: self.options(version, held) }]);
+        }
+        let has_data_type =
+            |versions: &[Version]| versions.iter().any(|version| matches!(version.value, Value::DataType(_)));
+        if has_data_type(wanted) || (self.request.plain && has_data_type(held)) {
+            return Err(Unreachable::Kind.to_string());
+        }
+        let Some((last, others)) = wanted.split_last() else {
+            return Err("it was deleted before the window, and written again within it".into());
+        };
+        if self.props.policy != Policy::KeepSiblings {
+            if !others.is_empty() {
+                return Err("it has siblings, but its bucket would keep only one".into());
+            }
+            // In such a bucket, a put would also replace a write that has arrived since the get.
+            if self.request.window.is_some() && !self.held.siblings.is_empty() {
+                return Ok(backdated());
+            }
+        }
+        let put = |version: &Version, context| ClientOp::Put {
+            context,
+            value: version.value.clone(),
+            options: self.options(version, held),
+        };
+        // The context comes last, so that an interruption leaves the key within the window.
+        Ok(others
+            .iter()
+            .map(|version| put(version, Context::default()))
+            .chain([put(last, context.clone())])
+            .collect())
+    }
+
+    fn operation(&self, held: &[Version], wanted: &DataType) -> Result<Op, Unreachable> {
+        // Buckets without a data type can have legacy counters.
+        if self.props.datatype.map_or(Kind::Counter, kind_of) != wanted.kind()
+            || self.props.policy != Policy::KeepSiblings
+        {
+            return Err(Unreachable::Kind);
+        }
+        match held {
+            [] => edit::between(DataType::new(wanted.kind()).state(), &wanted.to_state()),
+            [Version { value: Value::DataType(held), .. }] => {
+                edit::between(&held.to_state(), &wanted.to_state())
+            }
+            _ => Err(Unreachable::Kind),
+        }
+    }
+
+    fn options(&self, wanted: &Version, held: &[Version]) -> WriteOptions {
+        let seconds =
+            wanted.expiry.time().map_or(0, |end| end.0.saturating_sub(self.now.0).div_ceil(1_000_000).max(1));
+        let is_new = self.request.plain && held.is_empty();
+        WriteOptions {
+            ttl: (!is_new).then(|| u32::try_from(seconds).unwrap_or(u32::MAX)),
+            ..WriteOptions::default()
+        }
+    }
+}
+
+/// Returns the values that a client sees.
+pub fn shown(answer: Answer) -> Vec<Version> {
+    let shown = answer.shown_to_client(RequestId(0)).siblings;
+    shown.versions().iter().filter(|version| version.value != Value::Tombstone).cloned().collect()
+}
+
+/// Returns whether one of `versions` has the same value and expiry as `version`.
+fn contains(versions: &[Version], version: &Version) -> bool {
+    versions.iter().any(|other| {
+        let is_equal = match (&other.value, &version.value) {
+            (Value::DataType(ours), Value::DataType(theirs)) => {
+                edit::between(&ours.to_state(), &theirs.to_state()).is_ok_and(|op| edit::is_empty(&op))
+            }
+            (ours, theirs) => ours == theirs,
+        };
+        is_equal && other.expiry.0.0.abs_diff(version.expiry.0.0) <= EXPIRY_TOLERANCE_US
+    })
+}
+
+/// Gives a value from a plain file everything that such a file cannot state: the metadata, index entries and
+/// expiry of the version that it replaces.
+fn with_details_of(plain: &Version, replaced: Option<&Version>) -> Version {
+    let content_of = |version: &Version| match &version.value {
+        Value::Data(data) => Content::from_data(data).ok(),
+        _ => None,
+    };
+    let mut version =
+        Version { expiry: replaced.map_or(Expiry::NEVER, |replaced| replaced.expiry), ..plain.clone() };
+    if let Some(new) = content_of(plain) {
+        let text = || Content { content_type: Some("text/plain".into()), ..Content::default() };
+        let mut content = replaced.and_then(content_of).unwrap_or_else(text);
+        if content.value != new.value {
+            content = Content { value: new.value, charset: None, content_encoding: None, ..content };
+        }
+        content.content_type = new.content_type.or(content.content_type);
+        version.value = content.to_value();
+    }
+    version
+}

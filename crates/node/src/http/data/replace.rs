@@ -1,0 +1,89 @@
+//! Gives keys the values of a file, following the plans of [`Replacement`].
+
+use std::hash::Hash;
+use std::time::UNIX_EPOCH;
+
+use cartwheel_core::Answer;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::Value;
+use cartwheel_riak::content::Content;
+use cartwheel_riak::serve::Step;
+use xxhash_rust::xxh3::Xxh3Default;
+
+use super::import::Incoming;
+use super::{CALLS_MAX, ClientConnection};
+use crate::AdminError;
+use crate::data::replace::{ReplaceOutcome, ReplaceRequest, Replacement};
+
+impl ClientConnection {
+    pub(super) async fn replace(&self, request: &ReplaceRequest) -> Result<Vec<ReplaceOutcome>, AdminError> {
+        let (mut incoming, mut refusal) = self.decode_lines(&request.lines).await?;
+        let limit = self.api.bodies.body_bytes_max;
+        if request.plain
+            && let Some(index) = incoming.iter().position(|line| has_larger_value(line, limit))
+        {
+            incoming.truncate(index);
+            refusal = Some(format!("the value is too large: body_bytes_max is {limit}"));
+        }
+        let mut outcomes = Vec::new();
+        for batch in incoming.chunks(CALLS_MAX) {
+            outcomes.extend(self.replace_batch(request, batch).await?);
+        }
+        outcomes.extend(refusal.map(ReplaceOutcome::Refused));
+        Ok(outcomes)
+    }
+
+    async fn replace_batch(
+        &self,
+        request: &ReplaceRequest,
+        batch: &[Incoming],
+    ) -> Result<Vec<ReplaceOutcome>, AdminError> {
+        let keys: Vec<_> = batch.iter().map(|line| line.key.clone()).collect();
+        let answers = self.read_all(&keys).await?;
+        let now = WallTime(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64);
+        let plans = batch.iter().zip(&answers).map(|(line, held)| {
+            Replacement { request, file: &line.state, held, props: &line.props, now }.plan()
+        });
+        let (mut outcomes, mut writes): (Vec<_>, Vec<_>) = plans.unzip();
+        if request.dry_run {
+            return Ok(outcomes);
+        }
+        for round in 0..writes.iter().map(Vec::len).max().unwrap_or(0) {
+            let due: Vec<usize> = (0..batch.len()).filter(|index| round < writes[*index].len()).collect();
+            let steps = due.iter().map(|&index| {
+                let id = request_id(request, &batch[index], &answers[index], round);
+                Step::new(id, &keys[index], writes[index][round].clone(), None)
+            });
+            let results = self.run_each(steps.collect()).await?;
+            for (index, result) in due.into_iter().zip(results) {
+                match result {
+                    Ok(_) => {}
+                    Err(error) if error.error == "invalid" => {
+                        outcomes[index] = ReplaceOutcome::Failed(error.message);
+                        writes[index].clear();
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(outcomes)
+    }
+}
+
+/// Derives the ID of a write from its cause. If a failed write is repeated before it becomes visible, it then
+/// neither makes a sibling nor corrects a counter twice.
+fn request_id(request: &ReplaceRequest, line: &Incoming, held: &Answer, round: usize) -> RequestId {
+    let mut hasher = Xxh3Default::new();
+    // Only the empty state can recur.
+    let nonce = held.siblings.is_empty().then_some(request.nonce);
+    (&line.key, &line.state, held.siblings.digest(), round, nonce).hash(&mut hasher);
+    RequestId(hasher.digest128())
+}
+
+fn has_larger_value(line: &Incoming, limit: usize) -> bool {
+    line.state.versions().iter().any(|version| match &version.value {
+        Value::Data(data) => Content::from_data(data).is_ok_and(|content| content.value.len() > limit),
+        _ => false,
+    })
+}

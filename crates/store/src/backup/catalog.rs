@@ -1,0 +1,100 @@
+//! The backups in a node's own backup directory, and the time of its last backup.
+
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+use std::{fs, io};
+
+use cartwheel_core::membership::base_name;
+
+use super::{FILES, PARTIAL};
+use crate::engine::Engine;
+use crate::file_system::{remove_directory, with_suffix};
+use crate::state_file::StateFile;
+use crate::{Identity, OpenError, Store};
+
+/// The file in the engine's directory with the time of the last backup.
+const LAST_BACKUP: &str = "backed-up";
+
+#[derive(Clone, Debug)]
+pub struct StoredBackup {
+    pub name: String,
+    pub began: SystemTime,
+    pub bytes: u64,
+    pub is_finished: bool,
+}
+
+/// Returns the total size of the files in and below `dir`. Symbolic links are not followed.
+pub fn size_of_tree(dir: &Path) -> u64 {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let sizes = entries.map(|entry| match entry.metadata() {
+        Ok(found) if found.is_dir() => size_of_tree(&entry.path()),
+        found => found.map_or(0, |file| file.len()),
+    });
+    sizes.sum()
+}
+
+/// Returns `None` unless `entry` is a backup of `node`, with nothing else in it. That rules out data
+/// directories, which have a lock file.
+fn describe(entry: &fs::DirEntry, node: &Identity) -> Option<StoredBackup> {
+    let path = entry.path();
+    entry.file_type().ok().filter(fs::FileType::is_dir)?;
+    let (owner, _) = Identity::read(&path).ok()??;
+    if owner.cluster != node.cluster || base_name(&owner.node) != base_name(&node.node) {
+        return None;
+    }
+    for file in fs::read_dir(&path).ok()? {
+        file.ok()?.file_name().to_str().filter(|name| *name == "engine" || FILES.contains(name))?;
+    }
+    let name = entry.file_name().into_string().ok()?;
+    let began = fs::metadata(Identity::path(&path)).ok()?.modified().ok()?;
+    Some(StoredBackup { is_finished: !name.ends_with(PARTIAL), name, began, bytes: size_of_tree(&path) })
+}
+
+/// Verifies the backup `kept`, and then deletes the other `backups` that have one of these `names`.
+pub fn prune(dir: &Path, mut backups: Vec<StoredBackup>, kept: &str, names: &[String]) -> io::Result<()> {
+    if !backups.iter().any(|backup| backup.name == kept && backup.is_finished) {
+        return Err(io::Error::other(format!("there is no backup {kept:?}")));
+    }
+    Store::verify(&dir.join(kept), |_| ()).map_err(io::Error::other)?;
+    backups.retain(|backup| backup.name != kept && names.contains(&backup.name));
+    for backup in backups {
+        let mut path = dir.join(&backup.name);
+        if backup.is_finished {
+            // An interruption must leave neither what looks like a finished backup, nor unknown files.
+            let partial = with_suffix(&path, PARTIAL);
+            remove_directory(&partial)?;
+            fs::rename(&path, &partial)?;
+            path = partial;
+        }
+        remove_directory(&crate::engine::directory(&path))?;
+        remove_directory(&path)?;
+    }
+    Ok(())
+}
+
+impl Engine {
+    /// Returns this node's backups in `dir`, newest first.
+    pub fn backups(&self, dir: &Path) -> io::Result<Vec<StoredBackup>> {
+        let (node, _) = self.identity().map_err(io::Error::other)?;
+        let entries = match fs::read_dir(dir) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let mut backups: Vec<_> = entries.filter_map(|entry| describe(&entry.ok()?, &node)).collect();
+        backups.sort_by_key(|backup| std::cmp::Reverse(backup.began));
+        Ok(backups)
+    }
+
+    /// Returns when the last complete backup began, in seconds since the Unix epoch.
+    pub fn last_backup(&self) -> Option<u64> {
+        StateFile::read(&self.path().join(LAST_BACKUP)).ok()??.number("began").ok()
+    }
+
+    pub fn record_backup(&self, began: SystemTime) -> Result<(), OpenError> {
+        let seconds = |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        // A time in the future comes from a wrong clock.
+        let last = self.last_backup().filter(|last| *last <= seconds(SystemTime::now()));
+        let began = seconds(began).max(last.unwrap_or(0));
+        StateFile::write(&self.path().join(LAST_BACKUP), "The last backup.", &[("began", began.to_string())])
+    }
+}

@@ -1,0 +1,144 @@
+//! Builds a backup from the [pages](super::pages) of a store on another machine.
+//!
+//! The result is a data directory with only the records. Its first start builds the indexes.
+
+use std::path::{Path, PathBuf};
+use std::{io, iter};
+
+use bytes::Bytes;
+use cartwheel_core::internal::Record;
+use cartwheel_core::membership::Cluster;
+
+use super::pages::{self, Page};
+use super::{FILES, PARTIAL};
+use crate::boot::BootFile;
+use crate::database::{Builder, EngineError, Keyspace, Slice, Tokens, token_of};
+use crate::file_system::{parent_of, remove_directory, rename, replace, sync_directory, with_suffix};
+use crate::record::{decode_with_checksum, encode_with_checksum};
+use crate::{Identity, OpenError, Store, VerifiedBackup, cluster_file, create_private_directory, engine};
+
+/// An unfinished backup, in a directory whose name ends in `.partial`.
+pub struct Download {
+    to: PathBuf,
+    partial: PathBuf,
+    builder: Builder,
+    /// Identifies the store and the boot from which all pages must come.
+    pub source: String,
+    pub cluster: Cluster,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum DownloadError {
+    /// The other machine has failed. All other errors are local.
+    #[error("{0}")]
+    Source(String),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    #[error(transparent)]
+    Files(#[from] OpenError),
+}
+
+fn damaged() -> DownloadError {
+    DownloadError::Source("the node's response is damaged or incomplete".into())
+}
+
+impl Download {
+    /// Starts a backup that will replace the directory `to`.
+    pub fn start(to: &Path, header: &Bytes) -> Result<Self, DownloadError> {
+        let page = Page::decode(header).ok_or_else(damaged)?;
+        let partial = with_suffix(to, PARTIAL);
+        Self::discard(to)?;
+        create_private_directory(&partial)?;
+        for name in FILES.into_iter().filter(|name| *name != "boot") {
+            if let Some(content) = page.get(name) {
+                replace(&partial.join(name), content)?;
+            }
+        }
+        let (owner, store) = Identity::read(&partial)?.ok_or_else(damaged)?;
+        let commits = page.get(pages::COMMITS).ok_or_else(damaged)?;
+        let mut builder = Builder::new(&engine::directory(&partial))?;
+        builder
+            .add(Keyspace::Meta, engine::meta_without_indexes(&owner, store, commits).into_iter().map(Ok))?;
+        drop(builder);
+        sync_directory(&engine::directory(&partial))?;
+        // This file comes last, because it shows that the backup can be resumed.
+        replace(&BootFile::path(&partial), page.get("boot").ok_or_else(damaged)?)?;
+        Self::resume(to, header).ok_or_else(damaged)
+    }
+
+    /// Continues an interrupted backup. Returns `None` if there is none from the boot that sent `header`.
+    pub fn resume(to: &Path, header: &Bytes) -> Option<Self> {
+        let partial = with_suffix(to, PARTIAL);
+        let source = pages::source_of(BootFile::read(&partial).ok()??);
+        if Page::decode(header)?.get(pages::SOURCE)? != source.as_bytes() {
+            return None;
+        }
+        let cluster = cluster_file::read(&partial).ok()??;
+        let builder = Builder::resume(&engine::directory(&partial)).ok()?;
+        Some(Self { to: to.to_owned(), partial, builder, source, cluster })
+    }
+
+    /// Deletes the unfinished backup for `to`, if there is one.
+    pub fn discard(to: &Path) -> io::Result<()> {
+        remove_directory(&with_suffix(to, PARTIAL))
+    }
+
+    /// Durably adds all records within `tokens`, or none. Ranges must come in ascending order. `fetch` returns
+    /// the page that follows a disk key.
+    pub fn add(
+        &mut self,
+        tokens: &Tokens,
+        mut fetch: impl FnMut(&[u8]) -> Result<Bytes, String>,
+    ) -> Result<(), DownloadError> {
+        if self.builder.last_key(Keyspace::Records).is_some_and(|last| token_of(&last) >= *tokens.start()) {
+            return Ok(());
+        }
+        let mut last = Slice::default();
+        let mut has_more = true;
+        let mut page = Vec::new().into_iter();
+        let fence = self.cluster.fence;
+        let mut next_record = || {
+            while page.len() == 0 && has_more {
+                let next = Page::decode(&fetch(&last).map_err(DownloadError::Source)?).ok_or_else(damaged)?;
+                has_more = next.has_more;
+                page = next.entries.into_iter();
+            }
+            let Some((key, record)) = page.next() else { return Ok(None) };
+            if key[..] <= last[..] || !tokens.contains(&token_of(&key)) {
+                return Err(damaged());
+            }
+            // The table's index keeps some keys, which must not keep their pages in memory.
+            last = Slice::from(&key[..]);
+            let record = without_later_stamp(&key, &record, fence).unwrap_or(record);
+            Ok(Some((last.clone(), 1, record.into())))
+        };
+        let mut failure = None;
+        let records = iter::from_fn(|| next_record().transpose()).map(|record| {
+            record.map_err(|error| {
+                failure = Some(error);
+                EngineError::Io(io::ErrorKind::Interrupted.into())
+            })
+        });
+        let added = self.builder.add(Keyspace::Records, records);
+        added.map_err(|error| failure.unwrap_or(error.into()))
+    }
+
+    /// Reads the backup back to verify it, and gives it its final name. A damaged one is deleted.
+    pub fn finish(self) -> Result<VerifiedBackup, DownloadError> {
+        self.builder.finish()?.secure_removals(self.cluster.fence)?;
+        let verified = Store::verify(&self.partial, |_| ()).inspect_err(|_| drop(Self::discard(&self.to)))?;
+        remove_directory(&self.to)?;
+        rename(parent_of(&self.to), &self.partial, &self.to)?;
+        Ok(verified)
+    }
+}
+
+/// Removes a retention timestamp that is newer than the backup's `fence`, which a restore could not revoke.
+/// Returns `None` if the record stays as it is.
+fn without_later_stamp(disk_key: &[u8], encoded: &Bytes, fence: u64) -> Option<Bytes> {
+    let record = decode_with_checksum(disk_key, encoded).ok()?;
+    record.stamp.as_ref().filter(|stamp| stamp.fence > fence)?;
+    encode_with_checksum(disk_key, &Record { stamp: None, ..record }).ok().map(Bytes::from)
+}
