@@ -31,7 +31,7 @@ fn a_guessed_command_gets_a_tip() {
         ("version", "--version"),
         ("sim k.toml", "sim run k.toml"),
         ("sim split-carts", "sim run split-carts"),
-        ("backup monday", "cluster backup NAME --all"),
+        ("backup monday", "backup create DIR"),
     ] {
         let text = run(words, "", &[], 2);
         assert!(text.contains(&format!("try `cartwheel {tip}`")), "{text}");

@@ -13,7 +13,7 @@ use crate::http::get;
 use crate::plain_data::{contents, sorted_lines};
 
 fn filled(size: usize) -> Cluster {
-    let cluster = Cluster::of_size(size, |_| "partitions = 16".to_owned());
+    let cluster = Cluster::of_size(size, |_| String::new());
     for kind in TYPES {
         create_type(&cluster, kind, &json!({ "datatype": kind }));
     }
