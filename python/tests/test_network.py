@@ -164,3 +164,20 @@ def test_a_transfer_that_progresses_outlasts_the_attempt_timeout(connect, monkey
     monkeypatch.setattr("cartwheel._connection.CHUNK_BYTES", 10)
     with server(echo) as node:
         assert connect(node, timeout=9999, attempt_timeout=60, attempts=1).get("b", "k" * 999).value == b"k" * 999
+
+
+@both_clients
+def test_a_slow_lookup_does_not_count_as_connecting(connect, monkeypatch):
+    look_up = socket.getaddrinfo
+    with server(echo) as node:
+        monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **options: time.sleep(1) or look_up(*args, **options))
+        client = connect(node.replace("127.0.0.1", "localhost"), attempt_timeout=0.5, attempts=1)
+        assert client.get("b", "k").value == b"k"
+
+
+@both_clients
+def test_a_warning_about_properties_is_logged(connect, caplog):
+    headers = b"Vary: Accept-Encoding\r\nX-Cartwheel-Warning: did you mean ttl?\r\n"
+    with server(lambda _: [response(204, headers=headers)]) as node:
+        connect(node).set_props("b", {"tll": 60})
+    assert caplog.messages == ["did you mean ttl?"]

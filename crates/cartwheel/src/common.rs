@@ -5,6 +5,7 @@ pub mod build;
 pub mod client;
 pub mod duration;
 pub mod files;
+mod lookup;
 pub mod output;
 pub mod signals;
 pub mod survey;

@@ -77,6 +77,8 @@ impl Builder {
     /// Sets the timeout for connecting to a node, including TLS and authentication, after which the client
     /// tries another node. A failed node must also answer a ping within this time before it is used again.
     /// The default is 2 s, and only applies while there is another node left to try.
+    ///
+    /// Looking up the node's name does not count, and may take two thirds of the time left for the call.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.limits.connect_timeout = Some(timeout);
         self

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -15,7 +16,7 @@ use prost::Message;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::runtime::{self, Handle};
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
@@ -96,9 +97,19 @@ impl Connection {
         patience: Patience,
     ) -> Result<Self, ConnectError> {
         if let Some(connecting) = simulation::connect(address) {
-            return Ok(Self::new(connecting.await?));
+            return Ok(Self::new(patience.for_connect().wait(connecting).await??));
         }
-        let tcp = TcpStream::connect(address).await?;
+        let resolved: Vec<_> = patience.for_lookup().wait(lookup_host(address)).await??.collect();
+        patience.for_connect().wait(Self::connect(address, &resolved, credentials, patience)).await?
+    }
+
+    async fn connect(
+        address: &str,
+        resolved: &[SocketAddr],
+        credentials: Option<&Credentials>,
+        patience: Patience,
+    ) -> Result<Self, ConnectError> {
+        let tcp = TcpStream::connect(resolved).await?;
         tcp.set_nodelay(true)?;
         #[cfg(target_os = "linux")]
         let _ = socket2::SockRef::from(&tcp).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);

@@ -54,6 +54,13 @@ impl Patience {
         Self { silence: self.connect.into_iter().chain(self.silence).min(), ..self }
     }
 
+    /// Extends the connect timeout to two thirds of the time left. A resolver takes five seconds to pass over
+    /// a dead name server, for every node. The last third is for other nodes, if only this name hangs.
+    pub fn for_lookup(self) -> Self {
+        let share = self.deadline.at.saturating_duration_since(Instant::now()) * 2 / 3;
+        Self { silence: self.for_connect().silence.map(|limit| limit.max(share)), ..self }
+    }
+
     /// Awaits `progress`, or fails with [`io::ErrorKind::TimedOut`].
     pub async fn wait<T>(&self, progress: impl Future<Output = T>) -> io::Result<T> {
         let until = self.silence.map_or(self.deadline.at, |limit| instant_after(limit).min(self.deadline.at));

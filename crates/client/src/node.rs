@@ -19,6 +19,8 @@ mod tests;
 /// consecutive failure up to the maximum.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// The deadline for opening a ping's connection, which leaves time for a slow name server.
+const PING_OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Node {
     /// `host:port`.
@@ -81,8 +83,7 @@ impl Node {
                 return Ok(Lease { connection, is_reused: true, node: Arc::clone(self), _permit: permit });
             }
         }
-        let opening = Connection::open(&self.address, self.credentials.as_ref(), patience);
-        let opened = patience.for_connect().wait(opening).await.unwrap_or_else(|error| Err(error.into()));
+        let opened = Connection::open(&self.address, self.credentials.as_ref(), patience).await;
         // A connection does not prove that the node is available: the kernel accepts it even if the process
         // hangs.
         let connection = opened.inspect_err(|error| {
@@ -142,9 +143,11 @@ impl Node {
     }
 
     async fn ping(self: Arc<Self>) {
-        let patience = || Patience::until(Deadline::after(self.ping_timeout()));
-        let Ok(mut lease) = self.lease(patience()).await else { return };
-        match lease.connection.exchange(&encode_empty(code::PING_REQ), patience()).await {
+        let deadline = Deadline::after(self.ping_timeout().max(PING_OPEN_TIMEOUT));
+        let opening = Patience { deadline, connect: None, silence: Some(self.ping_timeout()) };
+        let Ok(mut lease) = self.lease(opening).await else { return };
+        let patience = Patience::until(Deadline::after(self.ping_timeout()));
+        match lease.connection.exchange(&encode_empty(code::PING_REQ), patience).await {
             Ok(response) if response.code == code::PING_RESP => lease.release(),
             _ => self.mark_failed(),
         }

@@ -49,6 +49,14 @@ class Timer:
         patience = min((self._end - time.monotonic()) / parts, CONNECT_TIMEOUT)
         return Timer(self._wait, patience, self._end)
 
+    def for_lookup(self) -> "Timer":
+        """Returns a timer that allows at least two thirds of the time left.
+
+        A resolver takes five seconds to pass over a dead name server, for every node. The last third is for other
+        nodes, if only this name hangs.
+        """
+        return Timer(self._wait, max(self._patience, (self._deadline - time.monotonic()) * 2 / 3), self._deadline)
+
     def wait(self, sock: socket.socket, interest: Interest) -> Awaitable[None]:
         seconds = self._end - time.monotonic()
         if seconds <= 0:
@@ -143,7 +151,7 @@ def _response_of(head: h11.Response, body: bytes) -> Response:
 
 
 async def connect(host: str, port: int, timer: Timer) -> Connection:
-    addresses = await _resolve(host, port, timer)
+    addresses = await _resolve(host, port, timer.for_lookup())
     timer.note_progress()
     for tried, address in enumerate(addresses[:-1]):
         with contextlib.suppress(OSError):

@@ -23,6 +23,8 @@ File = str | os.PathLike[str]
 CONNECTIONS_MAX = 64
 IDLE_SECONDS_MAX = 50.0
 """A node closes a connection after a minute without a request, and a firewall may drop it silently."""
+PING_OPEN_TIMEOUT = 30.0
+"""The deadline for opening a ping's connection, which leaves time for a slow name server."""
 
 
 @dataclass
@@ -75,8 +77,10 @@ class Pool:
 
     async def send(self, request: Request, timeout: float, wait: Wait) -> Response:
         began, idle = time.monotonic(), self._idle
-        deadline = began + timeout if request.deadline is None else request.deadline
+        deadline = began + max(timeout, PING_OPEN_TIMEOUT) if request.deadline is None else request.deadline
         connection = self._take(began) or await self._open(Timer(wait, min(timeout, request.connect_timeout), deadline))
+        if request.deadline is None:
+            deadline = time.monotonic() + timeout
         try:
             response = await connection.exchange(request, self._headers, Timer(wait, timeout, deadline))
         except TimeoutError as error:

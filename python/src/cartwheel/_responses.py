@@ -1,6 +1,7 @@
 """Interprets responses. A response only counts as a success if it has the form that a node would send."""
 
 import json
+import logging
 import re
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -85,6 +86,9 @@ def pong(response: Response) -> None:
 
 def written(response: Response) -> None:
     expect(response.status == 204)
+    if warning := response.headers.get("x-cartwheel-warning"):
+        # Not `warnings.warn`, which a filter can turn into an error although the write has succeeded.
+        logging.getLogger("cartwheel").warning(warning)
 
 
 def deleted(response: Response) -> None:

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::io::{ErrorKind, Write};
+use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::str::FromStr;
 use std::time::Duration;
@@ -19,6 +20,7 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::lookup;
 use super::output::{print_progress, report_failure};
 
 /// Set by `cartwheel.fuzz` for its subprocesses. Holds the path of a file in which they report attempts to
@@ -237,7 +239,11 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Response<Bytes>, NoResponse> {
-        let stream = timeout(CONNECT_TIMEOUT.min(self.response_timeout), self.connect()).await;
+        self.check_not_simulated()?;
+        // The resolver has its own timeouts, and takes five seconds to pass over a dead name server.
+        let addresses = lookup::addresses(self.host(), self.authority.port_u16().unwrap_or(80)).await;
+        let addresses = addresses.map_err(|error| self.unsent(&format!("cannot connect: {error}")))?;
+        let stream = timeout(CONNECT_TIMEOUT.min(self.response_timeout), self.connect(&addresses)).await;
         let stream = stream.unwrap_or_else(|_| Err(self.unsent("cannot connect: timed out")))?;
         let time_max = self.response_timeout;
         let result = timeout(time_max, self.exchange(stream, method, path, headers, body)).await;
@@ -283,7 +289,7 @@ impl Client {
         format!("{self}: {why}")
     }
 
-    async fn connect(&self) -> Result<Stream, NoResponse> {
+    fn check_not_simulated(&self) -> Result<(), NoResponse> {
         // A simulated application must not reach real nodes, which could be in production.
         if let Some(complaints) = std::env::var_os(SIMULATING).filter(|file| !file.is_empty()) {
             if let Ok(mut file) = std::fs::File::options().append(true).open(complaints) {
@@ -293,8 +299,15 @@ impl Client {
                 "this command was started by a simulated application; unset {SIMULATING} to reach real nodes"
             )));
         }
-        let host = self.authority.host().trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, self.authority.port_u16().unwrap_or(80))).await;
+        Ok(())
+    }
+
+    fn host(&self) -> &str {
+        self.authority.host().trim_matches(['[', ']'])
+    }
+
+    async fn connect(&self, addresses: &[SocketAddr]) -> Result<Stream, NoResponse> {
+        let stream = TcpStream::connect(addresses).await;
         let stream = stream.map_err(|error| {
             let mut failure = self.unsent(&format!("cannot connect: {error}"));
             if error.kind() == ErrorKind::ConnectionRefused && !self.is_discovered {
@@ -307,7 +320,7 @@ impl Client {
             _ if !self.uses_tls => Ok(Box::new(stream)),
             None => Err(self.unsent("https requires a trusted certificate authority: pass --ca FILE")),
             Some(tls) => {
-                tls.connect(host, stream).await.map_err(|error| self.unsent(&format!("TLS: {error}")))
+                tls.connect(self.host(), stream).await.map_err(|error| self.unsent(&format!("TLS: {error}")))
             }
         }
     }

@@ -123,3 +123,17 @@ async fn a_forked_process_does_not_use_the_connections_of_its_parent() {
     assert!(!node.lease(late()).await.expect("connected").is_reused);
     assert_eq!(node.idle(), 0, "the limit is one connection");
 }
+
+#[test]
+fn a_slow_lookup_does_not_count_as_connecting() {
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build();
+    runtime.expect("a runtime").block_on(async {
+        let listener = listen().await;
+        let address = format!("localhost:{}", listener.local_addr().expect("bound").port());
+        let limit = Duration::from_millis(500);
+        // The lookup has to wait for the only blocking thread.
+        tokio::task::spawn_blocking(move || std::thread::sleep(2 * limit));
+        let node = Arc::new(Node::new(address, None, &LIMITS));
+        assert!(node.lease(Patience { connect: Some(limit), ..late() }).await.is_ok());
+    });
+}
