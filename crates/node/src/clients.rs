@@ -4,7 +4,7 @@
 pub(crate) mod api;
 pub(crate) mod connection;
 pub(crate) mod current_defaults;
-mod ignored_props;
+pub(crate) mod ignored_props;
 pub(crate) mod linger;
 pub(crate) mod listing;
 pub(crate) mod pace;

@@ -37,6 +37,7 @@ pub use tls::{ClientTls, PeerTls, is_provable};
 use self::endpoint::Endpoint;
 use crate::error::FileError;
 use crate::health::Health;
+use crate::metrics::rejections::Rejections;
 use crate::peers::contact::Addresses;
 use crate::planted_bugs::PlantedBug;
 
@@ -199,6 +200,7 @@ pub struct Settings {
     /// Shared between clones, so that these counters are not reset when a process restarts its node.
     pub(crate) storage_failures: Arc<AtomicU64>,
     pub(crate) damaged_files: Arc<AtomicU64>,
+    pub(crate) rejections: Arc<Rejections>,
     pub(crate) health: Health,
     /// The commit that the binary was built from, for the metrics.
     pub commit: Option<&'static str>,
@@ -246,6 +248,7 @@ impl Settings {
             core,
             storage_failures: Arc::default(),
             damaged_files: Arc::default(),
+            rejections: Arc::default(),
             health: Health::default(),
             commit: None,
             planted_bug: None,

@@ -8,6 +8,7 @@
 mod damping;
 mod disk_probe;
 pub(crate) mod monitor;
+pub(crate) mod settings;
 pub(crate) mod verdict;
 
 use std::sync::{Arc, Mutex};
@@ -30,10 +31,14 @@ pub(crate) enum Check {
     DiskNearlyFull,
     ClockOff,
     CatchingUp,
+    CertificateInvalid,
+    CertificateExpiring,
+    ReloadFailed,
+    SettingsDiffer,
 }
 
 impl Check {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 12] = [
         Self::NotServing,
         Self::NoQuorum,
         Self::DiskHung,
@@ -42,6 +47,10 @@ impl Check {
         Self::DiskNearlyFull,
         Self::ClockOff,
         Self::CatchingUp,
+        Self::CertificateInvalid,
+        Self::CertificateExpiring,
+        Self::ReloadFailed,
+        Self::SettingsDiffer,
     ];
 
     fn name(self) -> &'static str {
@@ -54,6 +63,10 @@ impl Check {
             Self::DiskNearlyFull => "disk_nearly_full",
             Self::ClockOff => "clock_off",
             Self::CatchingUp => "catching_up",
+            Self::CertificateInvalid => "certificate_invalid",
+            Self::CertificateExpiring => "certificate_expiring",
+            Self::ReloadFailed => "reload_failed",
+            Self::SettingsDiffer => "settings_differ",
         }
     }
 }
@@ -80,6 +93,26 @@ pub enum CheckState {
     Failed,
     #[serde(other)]
     Unknown,
+}
+
+impl CheckReport {
+    /// Returns whether a serving node that fails this check may be unable to cover for a stopped member.
+    pub fn affects_quorum(&self) -> bool {
+        use Check::{CertificateInvalid, DiskFailing, DiskFull, DiskHung, NoQuorum};
+        [NoQuorum, DiskHung, DiskFailing, DiskFull, CertificateInvalid]
+            .iter()
+            .any(|check| check.name() == self.name)
+    }
+
+    /// Returns whether a node that fails this check may not come back after a stop.
+    pub fn affects_restart(&self) -> bool {
+        self.name == Check::ReloadFailed.name()
+    }
+
+    /// Describes the failure of this check on `node` in one line.
+    pub fn describe(&self, node: &str) -> String {
+        format!("{} on {node}: {}", self.name, self.message.as_deref().unwrap_or_default())
+    }
 }
 
 impl HealthReport {

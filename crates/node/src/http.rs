@@ -98,20 +98,20 @@ pub(crate) async fn serve_connection(stream: Stream, client: ClientConnection) {
     let api = &client.api;
     let mut stream = WriteTimeoutStream::new(stream, api.bodies.timeout);
     let Some(result) = serve_requests(&mut stream, &client).await else {
-        return api.log_rejection(client.from, EVICTED);
+        return api.log_rejection(client.from, "evicted", EVICTED);
     };
     match &result {
         Ok(()) => {}
         Err(error) if error.is_parse() => {
-            api.log_rejection(client.from, &format!("the request is not valid HTTP: {error}"));
+            api.log_rejection(client.from, "invalid", &format!("the request is not valid HTTP: {error}"));
         }
         Err(error) if error.is_timeout() && client.permit.state() == ConnectionState::Pending => {
-            return api.log_rejection(client.from, "no complete request arrived in time");
+            return api.log_rejection(client.from, "timeout", "no complete request arrived in time");
         }
         Err(error) => {
             let cause = error.source().and_then(|source| source.downcast_ref::<io::Error>());
             return match cause.and_then(WriteTimeout::of) {
-                Some(write_timeout) => api.log_rejection(client.from, &write_timeout.to_string()),
+                Some(write_timeout) => api.log_rejection(client.from, "timeout", &write_timeout.to_string()),
                 None => tracing::debug!(%error, "client connection broke"),
             };
         }
@@ -152,6 +152,7 @@ async fn serve_requests(
         () = client.permit.evicted() => match client.permit.state() {
             ConnectionState::Pending => return None,
             ConnectionState::Idle => {
+                client.api.rejections.count_connection("evicted");
                 connection.as_mut().graceful_shutdown();
                 return Some(timeout(LAST_RESPONSE_TIMEOUT, connection).await.unwrap_or(Ok(())));
             }
@@ -175,6 +176,11 @@ impl ClientApi {
         let (head, body) = request.into_parts();
         let mut body = RequestBody::new(&head, body);
         let (mut response, state) = self.respond(&head, &mut body, client).await;
+        if let Some(code) = response.error_code()
+            && pages::action(&head) != Some(Action::Probe)
+        {
+            self.rejections.count_request(code);
+        }
         // A rejected request may leave its body unread. If it cannot be drained, tell the client not to reuse
         // the connection.
         if !self.bodies.discard(&mut body).await {
@@ -226,7 +232,11 @@ impl ClientApi {
             return Ok(client.handle_data_request(head, path, body, principal).await?.into());
         }
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/") {
-            principal.authorize(&Access::to(Action::Administer))?;
+            let action = match (head.method.as_str(), path) {
+                ("GET", "cluster" | "cluster/health") => Action::Monitor,
+                _ => Action::Administer,
+            };
+            principal.authorize(&Access::to(action))?;
             return Ok(self.handle_admin_request(head, path, body).await.into());
         }
         if let Some(action) = pages::action(head) {

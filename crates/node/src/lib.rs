@@ -45,6 +45,7 @@ pub use admin::report::{
 };
 pub use admin::types::{TypeReport, TypeRequest};
 pub use cartwheel_store::{LOG_FILTER, Novelty, VerifiedBackup, create_private_directory};
+pub use clients::ignored_props::describe_ignored_props;
 pub use config::endpoint::Endpoint;
 pub use config::{
     ClientTls, ConfigError, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting,

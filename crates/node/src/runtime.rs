@@ -20,7 +20,7 @@ use std::time::{Duration, SystemTime};
 use cartwheel_core::time::{Instant, Now, WallTime};
 
 pub(crate) use machine::{
-    JoinSet, blocking, has_input_ended, keep_alive, limit_unsent, peek, start_store, unique,
+    JoinSet, blocking, has_input_ended, keep_alive, limit_unsent, listen, peek, start_store, unique,
 };
 
 /// A clock whose monotonic time counts from the node's startup.

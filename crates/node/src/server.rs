@@ -46,6 +46,7 @@ use crate::admin::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, R
 use crate::admin::types::TypeReport;
 use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::socket::SocketView;
+use crate::health::settings::CommonSettings;
 use crate::health::verdict::NodeFacts;
 use crate::lifecycle::start::RunError;
 use crate::lifecycle::stop::StopSignal;
@@ -93,7 +94,7 @@ pub(crate) enum NodeRequest {
     Status(oneshot::Sender<Report>),
     /// Asks why the store may be missing data that it should have.
     LackOfData(oneshot::Sender<Option<String>>),
-    Health(oneshot::Sender<NodeFacts>),
+    Health(CommonSettings, oneshot::Sender<NodeFacts>),
     Cluster(oneshot::Sender<ClusterReport>),
     Directory(oneshot::Sender<Directory>),
     Place(Key, oneshot::Sender<Result<KeyPlace, AdminError>>),
@@ -278,7 +279,7 @@ impl Server {
         match request {
             NodeRequest::Status(answer) => drop(answer.send(self.report())),
             NodeRequest::LackOfData(answer) => drop(answer.send(self.report().lack_of_data())),
-            NodeRequest::Health(answer) => drop(answer.send(self.health_facts())),
+            NodeRequest::Health(settings, answer) => drop(answer.send(self.health_facts(&settings))),
             NodeRequest::Cluster(answer) => {
                 drop(answer.send(ClusterReport::of(&self.about.cluster, &self.node)));
             }

@@ -23,6 +23,7 @@ use crate::admin::report::Report;
 use crate::clients::connection::ClientConnection;
 use crate::config::web_origin::WebOrigin;
 use crate::health::Health;
+use crate::health::settings::CommonSettings;
 use crate::metrics::rejections::Rejections;
 use crate::metrics::{MemoryReport, Metrics, Operation};
 use crate::runtime;
@@ -45,6 +46,7 @@ pub(crate) struct ClientApi {
     pub bodies: BodyLimits,
     pub metrics: Metrics,
     pub health: Health,
+    pub settings: CommonSettings,
     /// Limits concurrent requests that fan out to all members.
     pub surveys: Semaphore,
     pub backups: PathBuf,
@@ -95,8 +97,9 @@ pub(crate) enum NoMemory {
 }
 
 impl ClientApi {
-    /// Counts a rejected client and logs the reason, subject to a rate limit.
-    pub fn log_rejection(&self, from: SocketAddr, reason: &str) {
+    /// Counts a rejected client under `label` and logs the reason, subject to a rate limit.
+    pub fn log_rejection(&self, from: SocketAddr, label: &'static str, reason: &str) {
+        self.rejections.count_connection(label);
         if let Some(unsaid) = self.rejections.clients.count() {
             tracing::warn!(%from, reason, unsaid, "client turned away");
         }

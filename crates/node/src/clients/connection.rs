@@ -28,15 +28,15 @@ pub(crate) enum ConnectionEnd {
     /// Either side closed the connection between requests.
     Closed,
     /// The node dropped the client, for example because it is unauthenticated or not reading, or to make room
-    /// for another client. Counted as a rejection.
-    Rejected(String),
+    /// for another client. Counted as a rejection, with a label for the metrics and a reason for the log.
+    Rejected(&'static str, String),
     Broken(String),
 }
 
 impl From<io::Error> for ConnectionEnd {
     fn from(error: io::Error) -> Self {
         match WriteTimeout::of(&error) {
-            Some(write_timeout) => Self::Rejected(write_timeout.to_string()),
+            Some(write_timeout) => Self::Rejected("timeout", write_timeout.to_string()),
             None => Self::Broken(describe_io_error(&error)),
         }
     }
@@ -51,7 +51,7 @@ impl ClientConnection {
     ) -> Result<Stream, ConnectionEnd> {
         let result = tokio::select! {
             () = self.stop.wait() => return Err(ConnectionEnd::Closed),
-            () = self.permit.evicted() => return Err(ConnectionEnd::Rejected(EVICTED.to_owned())),
+            () = self.permit.evicted() => return Err(ConnectionEnd::Rejected("evicted", EVICTED.to_owned())),
             result = timeout(self.api.header_timeout, tls.accept(stream)) => result,
         };
         match result {
@@ -59,15 +59,15 @@ impl ClientConnection {
                 self.origin.proof = proof;
                 Ok(stream)
             }
-            Ok(Err(why)) => Err(ConnectionEnd::Rejected(format!("TLS: {why}"))),
-            Err(_) => Err(ConnectionEnd::Rejected("TLS handshake timed out".to_owned())),
+            Ok(Err(why)) => Err(ConnectionEnd::Rejected("tls", format!("TLS: {why}"))),
+            Err(_) => Err(ConnectionEnd::Rejected("timeout", "TLS handshake timed out".to_owned())),
         }
     }
 
     pub fn log_end(&self, end: &ConnectionEnd) {
         match end {
             ConnectionEnd::Closed => {}
-            ConnectionEnd::Rejected(reason) => self.api.log_rejection(self.from, reason),
+            ConnectionEnd::Rejected(label, reason) => self.api.log_rejection(self.from, label, reason),
             ConnectionEnd::Broken(reason) => {
                 tracing::debug!(from = %self.from, reason, "client connection broke");
             }

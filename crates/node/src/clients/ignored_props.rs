@@ -1,7 +1,10 @@
-//! Warnings about properties that have no effect. Riak accepts any property name, so a typo cannot be
-//! reported in the response.
+//! Warnings about properties that have no effect. Riak accepts any property name, so a typo cannot be an
+//! error.
 
 use cartwheel_core::AdminOp;
+use cartwheel_core::bucket::Props;
+use cartwheel_riak::http::Response;
+use http::HeaderValue;
 
 /// The properties that have an effect.
 const EFFECTIVE: [&str; 15] = [
@@ -42,6 +45,19 @@ pub(crate) fn warning(op: &AdminOp) -> Option<String> {
         }
         _ => return None,
     };
+    Some(format!("{owner}: {}", describe_ignored_props(props)?))
+}
+
+/// Adds a header to `response` if any of `props` has no effect.
+pub(crate) fn with_warning(mut response: Response, props: &Props) -> Response {
+    if let Some(Ok(warning)) = describe_ignored_props(props).map(HeaderValue::try_from) {
+        response.headers_mut().insert("x-cartwheel-warning", warning);
+    }
+    response
+}
+
+/// Names the properties that have no effect, if any, and what may have been meant.
+pub fn describe_ignored_props(props: &Props) -> Option<String> {
     let names = props.others.iter().map(|(name, _)| String::from_utf8_lossy(name));
     let describe = |name: &str| match nearest(name) {
         Some(nearest) => format!("{name:?} (did you mean {nearest}?)"),
@@ -49,7 +65,7 @@ pub(crate) fn warning(op: &AdminOp) -> Option<String> {
     };
     let names: Vec<String> =
         names.filter(|name| !SHOWN.contains(&&**name)).map(|name| describe(&name)).collect();
-    (!names.is_empty()).then(|| format!("{owner}: stored, but ignored: {}", names.join(", ")))
+    (!names.is_empty()).then(|| format!("stored, but ignored: {}", names.join(", ")))
 }
 
 fn nearest(name: &str) -> Option<&'static str> {

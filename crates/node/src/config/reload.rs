@@ -44,6 +44,8 @@ pub(crate) struct ReloadedFiles<T, E> {
     parse: Parser<T, E>,
     present: RwLock<Arc<T>>,
     hashes: Mutex<ContentHashes>,
+    /// Separate from `hashes`, which stays locked while the disk hangs.
+    error: Mutex<Option<String>>,
 }
 
 struct ContentHashes {
@@ -73,11 +75,23 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
         let files = read(&paths)?;
         let present = RwLock::new(Arc::new(parse(&files, None)?));
         let hashes = Mutex::new(ContentHashes { valid: fingerprint(&files), invalid: None });
-        Ok(Arc::new(Self { subject, paths, parse: Box::new(parse), present, hashes }))
+        Ok(Arc::new(Self {
+            subject,
+            paths,
+            parse: Box::new(parse),
+            present,
+            hashes,
+            error: Mutex::default(),
+        }))
     }
 
     pub fn present(&self) -> Arc<T> {
         Arc::clone(&self.present.read().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Returns why the files' current content is not in use, if it is invalid.
+    pub fn error(&self) -> Option<String> {
+        lock(&self.error).clone()
     }
 
     /// Re-reads the files, and adopts their content if it has changed and is valid. Blocks the thread.
@@ -89,12 +103,14 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
             files.as_ref().map_or_else(|why| xxh3_64(why.to_string().as_bytes()), |files| fingerprint(files));
         if hash == hashes.valid {
             hashes.invalid = None;
+            *lock(&self.error) = None;
             return;
         }
         match files.and_then(|files| (self.parse)(&files, Some(&self.present()))) {
             Ok(new) => {
                 *self.present.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
                 *hashes = ContentHashes { valid: hash, invalid: None };
+                *lock(&self.error) = None;
                 tracing::info!(what = self.subject, "files have changed; their new content is used");
             }
             Err(why) => match hashes.invalid {
@@ -106,6 +122,8 @@ impl<T: Send + Sync + 'static, E: Display + 'static> ReloadedFiles<T, E> {
                         "files have changed and are invalid; their previous content is still used"
                     );
                     hashes.invalid = Some((hash, true));
+                    *lock(&self.error) =
+                        Some(format!("the previous {} are still in use: {why}", self.subject));
                 }
                 _ => hashes.invalid = Some((hash, false)),
             },
@@ -157,6 +175,7 @@ mod tests {
             numbers.reload();
             numbers.reload();
             assert_eq!(*numbers.present(), expected, "after {text:?}");
+            assert_eq!(numbers.error().is_some(), text != expected.to_string(), "after {text:?}");
         }
         std::fs::remove_file(&path).expect("removed");
         numbers.reload();

@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Health;
 use super::disk_probe::DiskProbe;
-use super::verdict::Facts;
+use super::verdict::{Facts, FileFacts};
 use crate::clients::api::ClientApi;
 use crate::server::NodeRequest;
 
@@ -31,12 +31,21 @@ pub(crate) async fn watch_node(api: Arc<ClientApi>, data: PathBuf) {
 
 async fn update_regularly(api: &ClientApi, probe: &DiskProbe) {
     loop {
-        let answer = timeout(SERVER_TIMEOUT, api.send_request(NodeRequest::Health)).await;
+        let request = |answer| NodeRequest::Health(api.settings.with_security(&api.gate), answer);
+        let answer = timeout(SERVER_TIMEOUT, api.send_request(request)).await;
         let Ok(node) = answer.ok().transpose() else { return };
         let is_serving = node.as_ref().is_some_and(|node| node.not_serving.is_none());
-        api.health.update(&Facts::Running { node, disk: probe.facts() });
+        api.health.update(&Facts::Running { node, disk: probe.facts(), files: file_facts(api) });
         sleep(if is_serving { INTERVAL } else { INTERVAL_UNTIL_SERVING }).await;
     }
+}
+
+fn file_facts(api: &ClientApi) -> Box<FileFacts> {
+    let mut facts = Box::<FileFacts>::default();
+    api.certificates.peers.check(&mut facts);
+    api.certificates.clients.check(&mut facts);
+    facts.not_reloaded.extend(api.gate.file.as_ref().and_then(|users| users.error()));
+    facts
 }
 
 /// Monitors a node that has no open store, and whose `facts` therefore do not change.

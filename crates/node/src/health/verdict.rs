@@ -1,5 +1,6 @@
 //! The logic and thresholds of all health checks. This module has no side effects.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Check;
@@ -33,7 +34,7 @@ pub(crate) enum Facts {
     /// The store has failed or cannot be opened, for the given reason.
     Degraded(String),
     /// `node` is `None` if the server task is unresponsive.
-    Running { node: Option<NodeFacts>, disk: DiskFacts },
+    Running { node: Option<NodeFacts>, disk: DiskFacts, files: Box<FileFacts> },
 }
 
 /// The facts that come from the server task.
@@ -59,6 +60,16 @@ pub(crate) struct PeerFacts {
     pub name: String,
     pub is_reachable: bool,
     pub clock: Option<ClockReport>,
+    /// How its settings differ from this node's, or `None` if they were not compared.
+    pub differences: Option<Vec<String>>,
+}
+
+/// The problems of the certificates and the users file. Sets, because peers and clients often share files.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FileFacts {
+    pub invalid: BTreeSet<String>,
+    pub expiring: BTreeSet<String>,
+    pub not_reloaded: BTreeSet<String>,
 }
 
 /// The results of the disk probe.
@@ -96,8 +107,8 @@ impl Space {
 }
 
 pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
-    let (node, disk) = match (facts, check) {
-        (Facts::Running { node, disk }, _) => (node.as_ref(), disk),
+    let (node, disk, files) = match (facts, check) {
+        (Facts::Running { node, disk, files }, _) => (node.as_ref(), disk, files),
         (Facts::Opening, Check::NotServing) => return Outcome::Failed("it is opening its store".to_owned()),
         (Facts::Degraded(why), Check::NotServing | Check::DiskFailing) => {
             return Outcome::Failed(format!("degraded: {why}"));
@@ -116,6 +127,10 @@ pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
         (Check::NoQuorum, Some(node)) => no_quorum(node),
         (Check::ClockOff, Some(node)) => clock_off(&node.peers),
         (Check::CatchingUp, Some(node)) => catching_up(node),
+        (Check::CertificateInvalid, _) => fail_if_any(&files.invalid),
+        (Check::CertificateExpiring, _) => fail_if_any(&files.expiring),
+        (Check::ReloadFailed, _) => fail_if_any(&files.not_reloaded),
+        (Check::SettingsDiffer, Some(node)) => settings_differ(&node.peers),
     }
 }
 
@@ -232,6 +247,21 @@ fn catching_up(node: &NodeFacts) -> Outcome {
     } else {
         Outcome::Passed
     }
+}
+
+/// Both sides of a difference fail, because the majority need not be right.
+fn settings_differ(peers: &[PeerFacts]) -> Outcome {
+    match fail_if_any(peers.iter().flat_map(|peer| &peer.differences).flatten()) {
+        Outcome::Passed if peers.iter().any(|peer| peer.differences.is_none()) => {
+            Outcome::Unknown("not all members have reported their settings")
+        }
+        outcome => outcome,
+    }
+}
+
+fn fail_if_any<'a>(problems: impl IntoIterator<Item = &'a String>) -> Outcome {
+    let problems: Vec<&str> = problems.into_iter().map(String::as_str).collect();
+    if problems.is_empty() { Outcome::Passed } else { Outcome::Failed(problems.join("; ")) }
 }
 
 #[cfg(test)]

@@ -38,7 +38,8 @@ pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 pub(super) fn action(head: &Parts) -> Option<Action> {
     match head.uri.path() {
         "/health" | "/health/checks" | "/ready" if is_read(head) => Some(Action::Probe),
-        "/metrics" | "/status" | "/status.json" => Some(Action::Administer),
+        "/metrics" => Some(Action::Monitor),
+        "/status" | "/status.json" => Some(Action::Administer),
         "/replicas" => Some(Action::ReadObject),
         "/stats" => Some(Action::GetNodeInfo),
         _ => None,
@@ -93,7 +94,8 @@ impl ClientApi {
     }
 
     async fn metrics_text(&self) -> Result<Response, AdminError> {
-        Ok(render(StatusCode::OK, OPEN_METRICS, self.metrics.text(self.full_report().await?)))
+        let text = self.metrics.text(self.full_report().await?);
+        Ok(render(StatusCode::OK, OPEN_METRICS, self.rejections.metrics_text() + &text))
     }
 
     async fn riak_stats(&self) -> Result<Response, AdminError> {

@@ -8,6 +8,7 @@ use cartwheel_riak::props::Owner;
 use super::RequestFailure;
 use super::body::RequestBody;
 use crate::clients::api::ClientApi;
+use crate::clients::ignored_props::with_warning;
 
 impl ClientApi {
     pub(super) async fn props(
@@ -25,15 +26,15 @@ impl ClientApi {
             }
             (PropsVerb::Reset, Owner::Type(_)) => return Ok(call.render(None)),
             (PropsVerb::Reset, Owner::Bucket(bucket)) => {
-                self.change(AdminOp::ResetProps { bucket: bucket.clone() }).await
+                self.change(AdminOp::ResetProps { bucket: bucket.clone() }).await.map(|_| call.done())
             }
             (PropsVerb::Set, owner) => {
                 let props = call.props(&self.bodies.read_json(body).await?.bytes)?;
-                self.set_props(owner, props).await
+                self.set_props(owner, props.clone()).await.map(|_| with_warning(call.done(), &props))
             }
         };
         Ok(match result {
-            Ok(_) => call.done(),
+            Ok(response) => response,
             Err(refused) => match refused.why.as_deref() {
                 Some(PlanError::Props(error)) => call.refused(error),
                 Some(PlanError::Type(error)) => call.type_refused(error),

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
+use cartwheel_riak::ErrorCode;
 use http::HeaderValue;
 use http::header::CONNECTION;
 use http_body_util::{Either, Full};
@@ -76,6 +77,16 @@ impl From<Response> for ApiResponse {
 }
 
 impl ApiResponse {
+    /// Returns the code of an error response. A missing key or page is no error.
+    pub fn error_code(&self) -> Option<ErrorCode> {
+        let Self::Whole(response) = self else { return None };
+        match response.status().as_u16() {
+            ..400 => None,
+            404 => Some(ErrorCode::of_response(response)).filter(|code| *code == ErrorCode::NoSuchType),
+            _ => Some(ErrorCode::of_response(response)),
+        }
+    }
+
     pub fn close_connection(&mut self) {
         let headers = match self {
             Self::Whole(response) => response.headers_mut(),

@@ -10,6 +10,7 @@ use super::admin::json;
 use crate::admin::cluster::AdminError;
 use crate::admin::types::TypeRequest;
 use crate::clients::api::ClientApi;
+use crate::clients::ignored_props::with_warning;
 use crate::security::means_any_type;
 
 impl ClientApi {
@@ -19,12 +20,14 @@ impl ClientApi {
             return Err(AdminError::new("invalid", why));
         }
         let props = self.read_props(&request)?;
-        self.change_type(AdminOp::CreateType { name: request.name.into_bytes(), props }).await
+        let op = AdminOp::CreateType { name: request.name.into_bytes(), props: props.clone() };
+        Ok(with_warning(self.change_type(op).await?, &props))
     }
 
     pub(super) async fn update_type(&self, request: TypeRequest) -> Result<Response, AdminError> {
         let props = self.read_props(&request)?;
-        self.change_type(AdminOp::SetTypeProps { name: request.name.into_bytes(), props }).await
+        let op = AdminOp::SetTypeProps { name: request.name.into_bytes(), props: props.clone() };
+        Ok(with_warning(self.change_type(op).await?, &props))
     }
 
     pub(super) async fn activate_type(&self, request: TypeRequest) -> Result<Response, AdminError> {

@@ -8,6 +8,7 @@
 
 use std::convert::Infallible;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -29,6 +30,7 @@ use crate::config::Settings;
 use crate::health::Health;
 use crate::health::monitor::watch_without_store;
 use crate::health::verdict::Facts;
+use crate::metrics::rejections::Rejections;
 use crate::metrics::{self, OPEN_METRICS};
 use crate::runtime::{self, JoinSet};
 
@@ -66,12 +68,19 @@ struct Pages {
     why: Bytes,
     storage_failures: u64,
     health: Health,
+    rejections: Arc<Rejections>,
 }
 
 impl Pages {
     fn new(code: ErrorCode, why: String, settings: &Settings) -> Self {
         let storage_failures = settings.storage_failures.load(Ordering::Relaxed);
-        Self { code, why: why.into(), storage_failures, health: settings.health.clone() }
+        Self {
+            code,
+            why: why.into(),
+            storage_failures,
+            health: settings.health.clone(),
+            rejections: Arc::clone(&settings.rejections),
+        }
     }
 }
 
@@ -82,7 +91,7 @@ pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Fut
     let pages =
         Pages::new(ErrorCode::StorageFailed, format!("degraded: {why}; ask another node\n"), settings);
     let serve = async {
-        match TcpListener::bind(settings.file.http).await {
+        match runtime::listen(settings.file.http).await {
             Ok(listener) => answer_until(&listener, pages, work).await,
             Err(_) => work.await,
         }
@@ -153,12 +162,15 @@ fn respond(path: &str, pages: &Pages) -> Response<Full<Bytes>> {
         "/health" => crate::http::health::liveness(&pages.health.report()).map(Full::new),
         "/health/checks" => crate::http::health::checks(&pages.health.report()).map(Full::new),
         "/metrics" => {
-            let mut response =
-                ok(metrics::degraded_text(pages.storage_failures, pages.health.report()).into());
+            let text = metrics::degraded_text(pages.storage_failures, pages.health.report());
+            let mut response = ok((pages.rejections.metrics_text() + &text).into());
             response.headers_mut().insert(CONTENT_TYPE, OPEN_METRICS);
             response
         }
         _ => {
+            if path != "/ready" {
+                pages.rejections.count_request(pages.code);
+            }
             let mut response = ok(pages.why.clone());
             *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
             let error = HeaderValue::try_from(ClientError::StorageFailed.to_string());

@@ -27,11 +27,11 @@ use crate::config::{Member, Settings};
 use crate::connection_limiter::ConnectionLimiter;
 use crate::error::FileError;
 use crate::health::monitor;
+use crate::health::settings::CommonSettings;
 use crate::lifecycle::degraded;
 use crate::lifecycle::stop::StopSignal;
 use crate::metrics::Metrics;
 use crate::metrics::counters::CounterHistory;
-use crate::metrics::rejections::Rejections;
 use crate::metrics::slow_requests::SlowRequests;
 use crate::peers::Peers;
 use crate::peers::handshake::Credentials;
@@ -161,7 +161,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let opening = open_in_background(settings.clone(), completion_sender);
     let (boot, store) = degraded::serve_while_opening(&http, &settings, opening).await?;
     let credentials = Arc::new(credentials(&settings, &boot, tls.peers.clone()));
-    let rejections = Arc::new(Rejections::default());
+    let rejections = Arc::clone(&settings.rejections);
     let (client_calls, calls) = ClientCall::channel(settings.core.requests_max);
     let (peer_inputs, messages) = mpsc::channel(MESSAGES_MAX);
     let peers = Peers::of(&settings, Arc::clone(&credentials), peer_inputs.clone());
@@ -182,6 +182,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         node: file.node.clone(),
         metrics: Metrics::new(settings.commit),
         health: settings.health.clone(),
+        settings: CommonSettings::of(&settings),
         surveys: Semaphore::new(SURVEYS_MAX),
         backups: file.backups.clone(),
         bodies: BodyLimits::new(file.body_bytes_max as usize, file.bodies_bytes_max as usize, body_timeout),
@@ -310,7 +311,7 @@ fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError>
 }
 
 async fn listen(key: &'static str, address: SocketAddr) -> Result<TcpListener, StartError> {
-    TcpListener::bind(address).await.map_err(|source| StartError::Listen { key, address, source })
+    runtime::listen(address).await.map_err(|source| StartError::Listen { key, address, source })
 }
 
 async fn listen_if_set(

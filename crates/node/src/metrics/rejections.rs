@@ -5,9 +5,15 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use cartwheel_riak::ErrorCode;
+use prometheus_client::encoding::text::encode_registry;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::{Labels, PREFIX};
 use crate::sync::lock;
 
 const LOG_BURST_MAX: u32 = 20;
@@ -64,6 +70,8 @@ pub(crate) struct Rejections {
     pub peers: RejectionCounter,
     /// Client connections and requests.
     pub clients: RejectionCounter,
+    requests: Family<Labels<1>, Counter>,
+    connections: Family<Labels<1>, Counter>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,6 +86,29 @@ pub struct RejectionReport {
 }
 
 impl Rejections {
+    pub fn count_request(&self, code: ErrorCode) {
+        self.requests.get_or_create(&[("reason", code.name())]).inc();
+    }
+
+    pub fn count_connection(&self, reason: &'static str) {
+        self.connections.get_or_create(&[("reason", reason)]).inc();
+    }
+
+    /// Returns the counts in the OpenMetrics text format, without the end marker.
+    pub fn metrics_text(&self) -> String {
+        let mut registry = Registry::with_prefix(PREFIX);
+        registry.register("requests_refused", "Error responses, by error code", self.requests.clone());
+        registry.register(
+            "connections_refused",
+            "Connections turned away, by reason",
+            self.connections.clone(),
+        );
+        let mut text = String::new();
+        // Writing to a string cannot fail.
+        _ = encode_registry(&mut text, &registry);
+        text
+    }
+
     pub fn report(&self) -> RejectionReport {
         RejectionReport { peers_refused: self.peers.total(), clients_refused: self.clients.total() }
     }

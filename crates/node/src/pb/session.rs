@@ -81,7 +81,10 @@ impl<'a> Session<'a> {
                 NextAction::End(end) => return end,
                 // Data sent before the handshake is not protected by TLS, and could have come from anyone.
                 NextAction::StartTls if !incoming.is_empty() => {
-                    return ConnectionEnd::Rejected("data arrived between STARTTLS and TLS".to_owned());
+                    return ConnectionEnd::Rejected(
+                        "tls",
+                        "data arrived between STARTTLS and TLS".to_owned(),
+                    );
                 }
                 NextAction::StartTls => match self.client.start_tls(self.tls, stream.into_inner()).await {
                     Ok(tls_stream) => stream = WriteTimeoutStream::new(tls_stream, api.bodies.timeout),
@@ -106,8 +109,11 @@ impl<'a> Session<'a> {
             () = self.client.stop.wait() => return Err(ConnectionEnd::Closed),
             () = self.client.permit.evicted() => {
                 return Err(match self.client.permit.state() {
-                    ConnectionState::Pending => ConnectionEnd::Rejected(EVICTED.to_owned()),
-                    ConnectionState::Idle | ConnectionState::Busy => ConnectionEnd::Closed,
+                    ConnectionState::Pending => ConnectionEnd::Rejected("evicted", EVICTED.to_owned()),
+                    ConnectionState::Idle | ConnectionState::Busy => {
+                        self.client.api.rejections.count_connection("evicted");
+                        ConnectionEnd::Closed
+                    }
                 });
             }
             received = with_timeout(login_timeout, incoming.next(stream, max)) => match received {
@@ -116,21 +122,23 @@ impl<'a> Session<'a> {
                 Ok(Err(ReceiveError::Broken(why))) => return Err(ConnectionEnd::Broken(why)),
                 Ok(Err(ReceiveError::TimedOut(too_slow))) => {
                     let why = format!("a message is incomplete: {too_slow}");
-                    return Err(if is_admitted { ConnectionEnd::Broken(why) } else { ConnectionEnd::Rejected(why) });
+                    return Err(ConnectionEnd::Rejected("timeout", why));
                 }
                 Ok(Err(ReceiveError::Refused(refusal))) => refusal,
-                Err(Elapsed { .. }) => return Err(ConnectionEnd::Rejected("login timed out".to_owned())),
+                Err(Elapsed { .. }) => {
+                    return Err(ConnectionEnd::Rejected("timeout", "login timed out".to_owned()));
+                }
             },
         };
         let why = refusal.to_string();
         // Riak closes the connection without an error message if a frame has no code.
         if !matches!(refusal, Refusal::Frame(FrameError::Empty)) {
             let mut out = ResponseWriter::new(stream);
-            if out.send(&self.error_message(&refusal, true)).await.is_ok() && out.flush().await.is_ok() {
+            if out.send(&self.refuse(&refusal, true)).await.is_ok() && out.flush().await.is_ok() {
                 self.shut_down(stream).await;
             }
         }
-        Err(ConnectionEnd::Rejected(why))
+        Err(ConnectionEnd::Rejected("invalid", why))
     }
 
     /// Returns whether the client may send requests yet.
@@ -179,8 +187,8 @@ impl<'a> Session<'a> {
                 refusal: cartwheel_riak::http::Refusal::Unauthenticated,
                 reason,
             }) => {
-                out.send(&self.error_message(&Refusal::Unauthenticated, true)).await?;
-                return Ok(NextAction::End(ConnectionEnd::Rejected(reason.to_string())));
+                out.send(&self.refuse(&Refusal::Unauthenticated, true)).await?;
+                return Ok(NextAction::End(ConnectionEnd::Rejected("denied", reason.to_string())));
             }
             RequestFailure::Denied(Denial { refusal, reason }) => {
                 self.client.api.log_refusal(&self.client.origin, &reason);
@@ -191,15 +199,17 @@ impl<'a> Session<'a> {
         let next = if refusal.closes() {
             NextAction::End(ConnectionEnd::Broken(refusal.to_string()))
         } else if self.failed_logins >= FAILED_LOGINS_MAX {
-            NextAction::End(ConnectionEnd::Rejected("too many failed logins".to_owned()))
+            NextAction::End(ConnectionEnd::Rejected("denied", "too many failed logins".to_owned()))
         } else {
             NextAction::Request
         };
-        out.send(&self.error_message(&refusal, matches!(next, NextAction::End(_)))).await?;
+        out.send(&self.refuse(&refusal, matches!(next, NextAction::End(_)))).await?;
         Ok(next)
     }
 
-    fn error_message(&self, refusal: &Refusal, is_last: bool) -> RpbErrorResp {
+    /// Counts a refusal, and returns its message.
+    fn refuse(&self, refusal: &Refusal, is_last: bool) -> RpbErrorResp {
+        self.client.api.rejections.count_request(refusal.code());
         if self.wants_error_codes { refusal.message_with_code(is_last) } else { refusal.message() }
     }
 
@@ -265,7 +275,7 @@ impl<'a> Session<'a> {
         let result = tokio::select! {
             biased;
             () = self.client.permit.evicted() => {
-                return Ok(NextAction::End(ConnectionEnd::Rejected(EVICTED.to_owned())));
+                return Ok(NextAction::End(ConnectionEnd::Rejected("evicted", EVICTED.to_owned())));
             }
             result = self.client.api.gate.log_in(&self.client.origin, &user, &password) => result,
         };

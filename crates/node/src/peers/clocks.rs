@@ -48,6 +48,7 @@ pub(crate) struct Measurement {
 }
 
 /// Periodically measures the clock of `peer` while it is connected, and passes the readings to the core.
+/// Also records the settings in its replies.
 pub(crate) async fn watch(
     peer: Arc<Peer>,
     credentials: Arc<Credentials>,
@@ -62,8 +63,10 @@ pub(crate) async fn watch(
             pause = RETRY_MAX;
             continue;
         }
-        let Ok((_, measurement)) = inquiry::ask(&peer, &credentials, &Question::default()).await else {
+        let Ok((settings, measurement)) = inquiry::ask(&peer, &credentials, &Question::default()).await
+        else {
             peer.set_clock(None);
+            peer.set_settings(None);
             pause = backoff;
             backoff = (backoff * 2).min(RETRY_MAX);
             continue;
@@ -73,6 +76,7 @@ pub(crate) async fn watch(
         let asked = Now { monotonic: own_clock.monotonic(asked_at), wall: WallTime(asked_us) };
         let reading = ClockReading::new(NodeId::from_name(&peer.name), asked, WallTime(answered_us));
         pause = reading.repeat_after();
+        peer.set_settings(serde_json::from_slice(&settings).ok());
         backoff = RETRY_MIN;
         drop(peer_inputs.send(PeerInput::Clock(reading)).await);
     }

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use cartwheel_link::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use crate::config::endpoint::Endpoint;
@@ -13,6 +13,7 @@ use crate::peers::frame::{FrameError, FrameReader};
 use crate::peers::handshake::{Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
 use crate::peers::outgoing::Peer;
 use crate::runtime;
+use crate::sync::lock;
 use crate::tls::Stream;
 
 /// How long to wait for the first address before also trying a second one.
@@ -28,6 +29,11 @@ pub(crate) async fn connect(
     credentials: &Credentials,
     intent: Intent,
 ) -> Result<(Connection, u32), HandshakeError> {
+    // An inquiry has no time for a slow name server.
+    let linked = *lock(&peer.link_address);
+    if let Some(address) = linked.filter(|_| intent == Intent::Inquiry && peer.is_connected()) {
+        return connect_to(&address.into(), peer, credentials, intent).await;
+    }
     let reported = peer.address();
     match connect_to_first(&reported, peer.address_of_last_call(&reported), peer, credentials, intent).await {
         Ok(connection) => Ok(connection),
@@ -70,8 +76,10 @@ async fn connect_to(
     credentials: &Credentials,
     intent: Intent,
 ) -> Result<(Connection, u32), HandshakeError> {
-    let stream =
-        with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address.host_and_port())).await?;
+    // The resolver has its own timeouts, and takes five seconds to pass over a dead name server.
+    let addresses: Vec<_> = lookup_host(address.host_and_port()).await.map_err(FrameError::Io)?.collect();
+    let stream = with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(&addresses[..])).await?;
+    let reached = stream.peer_addr().ok();
     stream.set_nodelay(true).map_err(FrameError::Io)?;
     runtime::limit_unsent(&stream, cartwheel_link::UNSENT_BYTES_MAX);
     let handshake = async {
@@ -79,6 +87,9 @@ async fn connect_to(
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
         let version = credentials.call(&peer.name, intent, &mut reader, &mut writer).await?;
+        if intent == Intent::Messages {
+            *lock(&peer.link_address) = reached;
+        }
         Ok(((reader, writer), version))
     };
     timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(|_| timeout_error("the handshake"))?

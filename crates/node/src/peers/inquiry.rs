@@ -34,7 +34,8 @@ const REPLY_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of concurrent requests that fan out to all members. Any more have to wait.
 pub(crate) const SURVEYS_MAX: usize = 4;
 
-/// The request of an inquiry. Every reply includes the clock, so the default question asks for nothing else.
+/// The request of an inquiry. Every reply includes the clock. The default question asks for the settings
+/// that must agree, which earlier releases leave out.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Question {
     #[prost(bool, tag = "1")]
@@ -101,7 +102,7 @@ pub(crate) enum InquiryError {
     Json(#[from] serde_json::Error),
 }
 
-/// The content of a reply, or why there is none. The content is a JSON summary or an encoded record, and is
+/// The content of a reply, or why there is none. The content is JSON or an encoded record, and is
 /// empty if the node has no record.
 pub(crate) type Content = Result<Bytes, InquiryError>;
 
@@ -189,7 +190,7 @@ impl ClientApi {
             None if question.wants_summary => {
                 Ok(self.summary().await.map_err(InquiryError::Status)?.to_string().into())
             }
-            None => Ok(Bytes::new()),
+            None => Ok(serde_json::to_vec(&self.settings.with_security(&self.gate))?.into()),
         }
     }
 

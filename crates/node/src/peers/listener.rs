@@ -73,9 +73,9 @@ pub(crate) async fn run(listener: TcpListener, inbox: Inbox) {
         let (stream, from, permit) = limiter.accept(&listener).await;
         let inbox = inbox.clone();
         tokio::spawn(async move {
-            if let Err(error) = serve_peer(stream, from, &permit, &inbox).await
-                && let Some(unsaid) = inbox.rejections.peers.count()
-            {
+            let Err(error) = serve_peer(stream, from, &permit, &inbox).await else { return };
+            inbox.rejections.count_connection("peer");
+            if let Some(unsaid) = inbox.rejections.peers.count() {
                 tracing::warn!(%from, %error, unsaid, "peer connection not accepted");
             }
         });

@@ -23,6 +23,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep_until;
 
 use crate::config::endpoint::Endpoint;
+use crate::health::settings::CommonSettings;
 use crate::peers::clocks::ClockReport;
 use crate::peers::dial::{self, Connection, with_timeout};
 use crate::peers::frame::FrameError;
@@ -44,6 +45,8 @@ pub(crate) struct Peer {
     /// change at once, no member can advertise the new ones.
     pub configured: Option<Endpoint>,
     last_call_from: Mutex<Option<IpAddr>>,
+    /// The resolved address of the last connection for messages.
+    pub(super) link_address: Mutex<Option<SocketAddr>>,
     link: Mutex<Link>,
     own_clock: Clock,
     /// Wakes the task when the sender may have something new to do.
@@ -51,6 +54,7 @@ pub(crate) struct Peer {
     reconnect_requested: Notify,
     clock_doubted: Notify,
     clock: Mutex<Option<ClockReport>>,
+    settings: Mutex<Option<CommonSettings>>,
     pub connects: AtomicU64,
     /// Whether the last connection or attempt failed, with no success since.
     pub has_failed: AtomicBool,
@@ -74,6 +78,7 @@ impl Peer {
             address: Mutex::new(address),
             configured: None,
             last_call_from: Mutex::default(),
+            link_address: Mutex::default(),
             link: Mutex::new(Link {
                 sender: Sender::new(limits),
                 dropped: BTreeMap::new(),
@@ -84,6 +89,7 @@ impl Peer {
             reconnect_requested: Notify::new(),
             clock_doubted: Notify::new(),
             clock: Mutex::default(),
+            settings: Mutex::default(),
             connects: AtomicU64::default(),
             has_failed: AtomicBool::default(),
             planted_bug: None,
@@ -207,6 +213,15 @@ impl Peer {
 
     pub fn set_clock(&self, clock: Option<ClockReport>) {
         *lock(&self.clock) = clock;
+    }
+
+    /// Returns the settings that the peer sent with its clock, unless the connection is gone.
+    pub fn settings(&self) -> Option<CommonSettings> {
+        lock(&self.settings).clone().filter(|_| self.is_connected())
+    }
+
+    pub fn set_settings(&self, settings: Option<CommonSettings>) {
+        *lock(&self.settings) = settings;
     }
 
     pub fn queued(&self) -> usize {

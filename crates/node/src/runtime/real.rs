@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use cartwheel_store::{OpenedStore, StoreHandle};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 pub(crate) use tokio::task::JoinSet;
 /// Runs blocking work on a separate thread. Fails if the work panics.
 pub(crate) use tokio::task::spawn_blocking as blocking;
@@ -20,6 +21,14 @@ const PROBE_AFTER: Duration = Duration::from_secs(30);
 /// The interval between probes. The connection is closed after `PROBES_MAX` unanswered ones.
 const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 const PROBES_MAX: u32 = 3;
+
+/// Listens with the longest queue that the system allows. Tokio's holds 128 connections, and a client that
+/// does not fit only tries again after a second.
+pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let listener = TcpListener::bind(address).await?;
+    SockRef::from(&listener).listen(i32::MAX)?;
+    Ok(listener)
+}
 
 /// Makes the operating system close the connection within a minute if the other machine disappears, for
 /// example by losing power. A live peer may stay silent indefinitely, because its operating system answers

@@ -5,18 +5,23 @@
 
 use std::future::{pending, poll_fn};
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::Poll;
 use std::time::Duration;
 
 use cartwheel_core::internal::StorageCompletion;
 use cartwheel_store::{OpenedStore, Step, StoreHandle, Worker};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinHandle};
 
 /// The maximum simulated time of one step. madsim's timers have a resolution of one millisecond.
 const STEP_MAX: Duration = Duration::from_millis(4);
+
+pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    TcpListener::bind(address).await
+}
 
 pub(crate) fn limit_unsent(_: &TcpStream, _: u32) {}
 

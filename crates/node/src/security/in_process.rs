@@ -21,6 +21,7 @@ use crate::clients::api::{BodyLimits, ClientApi};
 use crate::clients::connection::ClientConnection;
 use crate::clients::socket::SocketView;
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit};
+use crate::health::settings::CommonSettings;
 use crate::http::serve_connection;
 use crate::lifecycle::stop::StopSignal;
 use crate::metrics::Metrics;
@@ -71,6 +72,7 @@ impl Node {
             bodies: BodyLimits::new(1 << 20, 1 << 20, Duration::from_secs(10)),
             metrics: Metrics::new(None),
             health: crate::health::Health::default(),
+            settings: CommonSettings::default(),
             surveys: Semaphore::new(1),
             backups: dir.path().join("backups"),
             gate: Arc::new(Gate::open(None).expect("no file")),

@@ -56,7 +56,7 @@ pub struct Role {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Grant {
-    /// Riak's permissions and `cartwheel.admin`. `all` means all of Riak's permissions.
+    /// Riak's permissions and Cartwheel's. `all` means all of Riak's permissions.
     pub permissions: Vec<String>,
     /// If omitted, the grant applies everywhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -349,7 +349,8 @@ impl Grant {
 
     fn permissions(&self) -> Result<Vec<Permission>, CommandError> {
         if self.permissions == [ALL] {
-            let of_riak = |permission: &Permission| *permission != Permission::Admin;
+            let of_riak =
+                |permission: &Permission| !matches!(permission, Permission::Admin | Permission::Monitor);
             return Ok(Permission::ALL.into_iter().filter(of_riak).collect());
         }
         let read = |name: &String| name.parse().map_err(|_| CommandError::unknown("Permission", name));

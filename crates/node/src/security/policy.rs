@@ -7,11 +7,12 @@ use std::str::FromStr;
 
 use cartwheel_core::bucket::Bucket;
 use ipnet::{IpAdd, IpNet};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::password::PasswordHash;
 
-/// Riak's permissions, plus `Admin`, which is specific to Cartwheel.
+/// Riak's permissions, plus `Admin` and `Monitor`, which are specific to Cartwheel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Permission {
     Get,
@@ -28,10 +29,12 @@ pub(crate) enum Permission {
     SetBucketType,
     /// Permission to view and change the cluster: everything under `/cartwheel/`.
     Admin,
+    /// Permission to read the metrics, the members and their health. `Admin` includes it.
+    Monitor,
 }
 
 impl Permission {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Get,
         Self::Put,
         Self::Delete,
@@ -45,6 +48,7 @@ impl Permission {
         Self::GetBucketType,
         Self::SetBucketType,
         Self::Admin,
+        Self::Monitor,
     ];
 
     pub fn name(self) -> &'static str {
@@ -62,6 +66,7 @@ impl Permission {
             Self::GetBucketType => "riak_core.get_bucket_type",
             Self::SetBucketType => "riak_core.set_bucket_type",
             Self::Admin => "cartwheel.admin",
+            Self::Monitor => "cartwheel.monitor",
         }
     }
 }
@@ -108,7 +113,9 @@ impl Permission {
         let text = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
         Some(match (self, scope) {
             (_, Scope::Any) => return None,
-            (Self::Admin, _) => GrantMistake::ClusterWide { permission, scope: scope.clone() },
+            (Self::Admin | Self::Monitor, _) => {
+                GrantMistake::ClusterWide { permission, scope: scope.clone() }
+            }
             (_, Scope::Type(name)) if is_any(name) => {
                 GrantMistake::TypeNamedAny { permission, scope: scope.clone() }
             }
@@ -144,7 +151,7 @@ impl FromStr for Permission {
 }
 
 /// The users to whom a grant or a source applies.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(crate) enum Grantee {
     All,
     /// A user, or all members of a group. Users and groups share one namespace.
@@ -214,7 +221,7 @@ impl fmt::Display for Scope {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Method {
     Trust,
@@ -271,6 +278,23 @@ impl Policy {
         merged
     }
 
+    /// Returns a checksum of the users, groups, sources and grants, which members of different releases
+    /// compare. Omits the passwords, because two hashes of the same password differ.
+    pub fn checksum(&self) -> u32 {
+        let mut lines = BTreeSet::new();
+        let users = self.users.iter().map(|(name, user)| (name, &user.groups));
+        lines.extend(users.chain(&self.groups).map(|role| json!(role).to_string()));
+        for Source { grantee, network, method } in &self.sources {
+            lines.insert(json!([grantee, network, method]).to_string());
+        }
+        for ((grantee, scope), permissions) in &self.grants {
+            lines.extend(
+                permissions.iter().map(|granted| json!([grantee, scope.names(), granted.name()]).to_string()),
+            );
+        }
+        crc32c::crc32c(String::from_iter(lines).as_bytes())
+    }
+
     /// Returns the users who have this permission and can log in from at least one address.
     pub fn users_allowed(&self, permission: Permission, scope: &Scope) -> Vec<String> {
         let is_allowed = |name: &&String| self.allows(name, permission, scope) && self.can_log_in(name);
@@ -297,6 +321,9 @@ impl Policy {
     pub fn allows(&self, user: &str, permission: Permission, scope: &Scope) -> bool {
         if !self.users.contains_key(user) {
             return false;
+        }
+        if permission == Permission::Monitor && self.allows(user, Permission::Admin, scope) {
+            return true;
         }
         let scopes = scope.enclosing();
         self.roles(user).into_iter().any(|grantee| {

@@ -80,7 +80,9 @@ table! {
     ShowBucketType: Granted(&[GetBucketType]),
     ChangeBucketType: Granted(&[SetBucketType]),
 
-    /// Viewing and changing the cluster: `/cartwheel/...`, `/metrics`.
+    /// Reading `/metrics`, the members and their health. Unlike the status of a node, these name no keys.
+    Monitor: Granted(&[Monitor]),
+    /// Viewing and changing the cluster: `/cartwheel/...`, `/status`.
     Administer: Granted(&[Admin]),
 }
 

@@ -7,10 +7,11 @@ use cartwheel_core::{Key, Quorum};
 use cartwheel_link::Priority;
 
 use super::Server;
+use crate::health::settings::CommonSettings;
 use crate::health::verdict::{NodeFacts, PeerFacts};
 
 impl Server {
-    pub(super) fn health_facts(&mut self) -> NodeFacts {
+    pub(super) fn health_facts(&mut self, settings: &CommonSettings) -> NodeFacts {
         let store_failures = self.counters.take_new_storage_failures();
         self.ping_all_if_alone();
         let status = self.node.status();
@@ -19,6 +20,7 @@ impl Server {
             name: self.peers.name(node),
             is_reachable: !silent.contains(&node) && !self.peers.has_failed(node),
             clock: self.peers.get(node).and_then(|peer| peer.clock()),
+            differences: self.compare_settings(node, settings),
         };
         let others = status.cluster().active().filter(|node| *node != status.node());
         let mut peers: Vec<PeerFacts> = others.map(peer_facts).collect();
@@ -35,6 +37,17 @@ impl Server {
             partitions_recovering: status.recovering(),
             fetches: status.fetches(),
         }
+    }
+
+    fn compare_settings(&self, node: NodeId, ours: &CommonSettings) -> Option<Vec<String>> {
+        // Until it serves, a node may not know whether the cluster has security on.
+        let peer = self.peers.get(node).filter(|_| self.node.status().serves())?;
+        let differences = ours.differences(&peer.name, &peer.settings()?);
+        if !differences.is_empty() {
+            // The peer may have changed too. Its settings arrive with its clock, before the check fails.
+            peer.doubt_clock();
+        }
+        Some(differences)
     }
 
     /// The failure detector probes one member at a time, so an idle node in a large cluster would otherwise

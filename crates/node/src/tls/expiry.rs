@@ -11,6 +11,7 @@ use super::files::{TlsFileError, chain};
 use crate::admin::printable::printable;
 use crate::config::reload::FileContent;
 use crate::error::FileError;
+use crate::health::verdict::FileFacts;
 use crate::runtime::unix_seconds;
 use crate::sync::lock;
 
@@ -20,6 +21,7 @@ const WARNING_DAYS: i64 = 30;
 const REMIND_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 const SUBJECT_CHARS_MAX: usize = 200;
 const OWN: &str = "own";
+const AUTHORITY: &str = "authority";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateReport {
@@ -34,6 +36,9 @@ pub struct CertificateReport {
     pub position: usize,
     #[serde(default)]
     pub subject: String,
+    /// The start of the validity period, in seconds since the Unix epoch.
+    #[serde(default)]
+    pub valid_from: i64,
     /// The expiry time, in seconds since the Unix epoch.
     pub expires: i64,
     /// Negative if the certificate has expired.
@@ -43,6 +48,20 @@ pub struct CertificateReport {
 impl CertificateReport {
     pub(super) fn is_own(&self) -> bool {
         self.role == OWN
+    }
+
+    fn problem(&self) -> Option<TlsFileError> {
+        let now = unix_seconds();
+        if now < self.valid_from {
+            return Some(TlsFileError::NotValidYet);
+        }
+        (self.expires < now).then_some(TlsFileError::Expired)
+    }
+
+    fn describe(&self) -> String {
+        let Self { role, position, file, days_left, .. } = self;
+        let state = self.problem().map_or(format!("days left: {days_left}"), |problem| problem.to_string());
+        format!("{file}, certificate {position} ({role}): {state}")
     }
 }
 
@@ -57,7 +76,7 @@ impl Expiry {
         authorities: Option<&FileContent>,
         shown_to: &str,
     ) -> Result<Self, FileError<TlsFileError>> {
-        let files = [(Some(own), OWN, "intermediate"), (authorities, "authority", "authority")];
+        let files = [(Some(own), OWN, "intermediate"), (authorities, AUTHORITY, AUTHORITY)];
         let mut reports = Vec::new();
         for (file, first_role, later_role) in files {
             let Some(file) = file else { continue };
@@ -81,6 +100,7 @@ impl Expiry {
                     role: role.to_owned(),
                     position,
                     subject: printable(certificate.subject().to_string().as_bytes(), SUBJECT_CHARS_MAX),
+                    valid_from: certificate.validity().not_before.timestamp(),
                     expires: certificate.validity().not_after.timestamp(),
                     days_left: 0,
                 });
@@ -92,7 +112,21 @@ impl Expiry {
     /// Only the node's own certificate counts, because the other side may have another path to its CA.
     pub fn problem(&self) -> Option<FileError<TlsFileError>> {
         let own = self.0.first()?;
-        (own.expires < unix_seconds()).then(|| FileError::invalid(&own.file, TlsFileError::Expired))
+        Some(FileError::invalid(&own.file, own.problem()?))
+    }
+
+    /// Adds the certificates that are outside their validity period, or near its end, to `facts`.
+    pub fn check(&self, facts: &mut FileFacts) {
+        let has_valid_authority = self.0.iter().any(|one| one.role == AUTHORITY && one.problem().is_none());
+        for certificate in self.report() {
+            // During a change of CA, the file also has one that is not in use.
+            let may_be_unused = certificate.role == AUTHORITY && has_valid_authority;
+            if certificate.problem().is_some() && !may_be_unused {
+                facts.invalid.insert(certificate.describe());
+            } else if certificate.days_left < WARNING_DAYS {
+                facts.expiring.insert(certificate.describe());
+            }
+        }
     }
 
     pub fn report(&self) -> Vec<CertificateReport> {
@@ -143,5 +177,48 @@ impl Reminder {
                 );
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+    use std::time::SystemTime;
+
+    use super::*;
+
+    /// Returns a file with a certificate for each validity period, in days from now.
+    fn file(periods: &[&Range<i64>]) -> FileContent {
+        let time = |days: i64| {
+            SystemTime::UNIX_EPOCH + Duration::from_secs((unix_seconds() + days * DAY).unsigned_abs())
+        };
+        let key = rcgen::KeyPair::generate().expect("a key");
+        let mut bytes = Vec::new();
+        for period in periods {
+            let mut params = rcgen::CertificateParams::default();
+            params.not_before = time(period.start).into();
+            params.not_after = time(period.end).into();
+            bytes.extend(params.self_signed(&key).expect("signed").pem().bytes());
+        }
+        FileContent { path: "file.pem".into(), bytes }
+    }
+
+    fn invalid_and_expiring(chain: &[&Range<i64>], authorities: &[&Range<i64>]) -> (usize, usize) {
+        let mut facts = FileFacts::default();
+        Expiry::read(&file(chain), Some(&file(authorities)), "clients").expect("PEM").check(&mut facts);
+        (facts.invalid.len(), facts.expiring.len())
+    }
+
+    #[test]
+    fn every_certificate_is_checked_at_both_ends_of_its_validity() {
+        let good = &(-1..99);
+        for (period, expected) in
+            [(good, (0, 0)), (&(-9..-1), (1, 0)), (&(1..99), (1, 0)), (&(-1..9), (0, 1))]
+        {
+            assert_eq!(invalid_and_expiring(&[period], &[good]), expected);
+            assert_eq!(invalid_and_expiring(&[good, period], &[good]), expected);
+            assert_eq!(invalid_and_expiring(&[good], &[period]), expected);
+        }
+        assert_eq!(invalid_and_expiring(&[good], &[&(-9..-1), good]), (0, 1));
     }
 }

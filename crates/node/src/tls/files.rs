@@ -33,6 +33,8 @@ pub enum TlsFileError {
     Unusable(rustls::Error),
     #[error("it has expired")]
     Expired,
+    #[error("it is not valid yet")]
+    NotValidYet,
     #[error("peers will not accept it: {}", describe_refusal(error, node))]
     RejectedByPeers { node: String, error: rustls::Error },
     #[error(transparent)]

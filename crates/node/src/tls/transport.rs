@@ -15,6 +15,7 @@ use super::{ByteStream, CertificateReport, Proof, Stream, TlsFileError};
 use crate::config::reload::{FileContent, RELOAD_INTERVAL, ReloadedFiles};
 use crate::config::{ClientTls, PeerTls};
 use crate::error::FileError;
+use crate::health::verdict::FileFacts;
 
 /// Why a TLS connection could not be established.
 #[derive(Debug, thiserror::Error)]
@@ -105,6 +106,17 @@ impl Transport {
     /// Returns why the other side would currently reject the certificate, if it would.
     pub fn problem(&self) -> Option<FileError<TlsFileError>> {
         self.0.as_ref()?.files.present().problem()
+    }
+
+    /// Adds the problems of the certificates and their files to `facts`.
+    pub fn check(&self, facts: &mut FileFacts) {
+        let Some(tls) = &self.0 else { return };
+        let configs = tls.files.present();
+        configs.expiry.check(facts);
+        if configs.expiry.problem().is_none() {
+            facts.invalid.extend(configs.problem().map(|problem| problem.to_string()));
+        }
+        facts.not_reloaded.extend(tls.files.error());
     }
 
     pub fn report(&self) -> Vec<CertificateReport> {

@@ -2,7 +2,7 @@ use super::*;
 
 fn peer(is_reachable: bool, offset_s: Option<i64>) -> PeerFacts {
     let clock = offset_s.map(|seconds| ClockReport { offset_us: seconds * 1_000_000, error_us: 100 });
-    PeerFacts { name: "n2".to_owned(), is_reachable, clock }
+    PeerFacts { name: "n2".to_owned(), is_reachable, clock, differences: None }
 }
 
 fn with_free(free_bytes: u64) -> Option<Space> {
@@ -18,7 +18,7 @@ fn failed_after(change: impl FnOnce(&mut NodeFacts, &mut DiskFacts)) -> Vec<Chec
     let mut node = NodeFacts { quorum: 2, peers: vec![peer(true, Some(0)); 2], ..NodeFacts::default() };
     let mut disk = DiskFacts { probe_wait: Duration::ZERO, write: Some(Ok(())), space: with_free(500) };
     change(&mut node, &mut disk);
-    failed_checks(&Facts::Running { node: Some(node), disk })
+    failed_checks(&Facts::Running { node: Some(node), disk, files: Box::default() })
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn a_node_catches_up_while_it_lacks_data() {
 
 #[test]
 fn no_check_passes_without_facts() {
-    let silent = Facts::Running { node: None, disk: DiskFacts::default() };
+    let silent = Facts::Running { node: None, disk: DiskFacts::default(), files: Box::default() };
     let degraded = Facts::Degraded("the store failed".to_owned());
     assert_eq!(failed_checks(&Facts::Opening), [Check::NotServing]);
     assert_eq!(failed_checks(&silent), [Check::NotServing]);
@@ -99,4 +99,13 @@ fn no_check_passes_without_facts() {
     for facts in [Facts::Opening, silent, degraded] {
         assert!(Check::ALL.iter().all(|check| verdict(*check, &facts) != Outcome::Passed), "{facts:?}");
     }
+}
+
+#[test]
+fn settings_only_agree_if_every_member_has_reported_them() {
+    let silent = peer(true, None);
+    let with = |differences| PeerFacts { differences: Some(differences), ..silent.clone() };
+    assert_eq!(settings_differ(&[with(vec![])]), Outcome::Passed);
+    assert!(matches!(settings_differ(&[with(vec![]), silent.clone()]), Outcome::Unknown(_)));
+    assert!(settings_differ(&[with(vec!["w".to_owned()]), silent.clone()]).is_failed());
 }

@@ -142,3 +142,18 @@ async fn accepted_connections_use_keepalive() {
     let noticed = silence.expect("an option") + interval.expect("an option") * retries;
     assert_eq!(noticed, Duration::from_secs(60));
 }
+
+#[test]
+fn a_peer_is_reached_although_its_name_takes_longer_than_the_connect_timeout() {
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build();
+    runtime.expect("a runtime").block_on(async {
+        let (address, _inputs, _) = start_listener().await;
+        let name = format!("localhost:{}", address.port()).parse().expect("an endpoint");
+        let peer = crate::peers::outgoing::Peer::new("n2".to_owned(), name, 1);
+        // The lookup has to wait for the only blocking thread.
+        tokio::task::spawn_blocking(|| std::thread::sleep(cartwheel_link::CONNECT_TIMEOUT * 5 / 4));
+        let connected = crate::peers::dial::connect(&peer, &credentials("n1"), Intent::Messages).await;
+        connected.map(drop).expect("connected");
+        assert_eq!(*crate::sync::lock(&peer.link_address), Some(address));
+    });
+}

@@ -30,7 +30,7 @@ const CALLS: &[(&str, RequiredAccess)] = &[
     ("GET /ping", ANY_USER),
     ("GET /", ANY_USER),
     ("GET /stats", ANY_USER),
-    ("GET /metrics", (&[Admin], "")),
+    ("GET /metrics", (&[Monitor], "")),
     ("GET /status", (&[Admin], "")),
     ("GET /status.json", (&[Admin], "")),
     ("GET /replicas?bucket=carts&key=k", (&[Get], "default/carts")),
@@ -248,7 +248,10 @@ impl TestClient {
         let holds = |granted: &str| {
             granted.is_empty() || granted == place || place.starts_with(&format!("{granted}/"))
         };
-        let has = |permission| self.grants.iter().any(|(held, granted)| held == permission && holds(granted));
+        let includes = |held, permission| held == permission || (held, permission) == (Admin, Monitor);
+        let has = |permission: &Permission| {
+            self.grants.iter().any(|(held, granted)| includes(*held, *permission) && holds(granted))
+        };
         match self.user {
             Some("alice:") if permissions.iter().all(has) => Outcome::Served,
             Some("alice:") => Outcome::Denied,
@@ -269,8 +272,9 @@ fn scope(place: &str) -> Scope {
 }
 
 fn calls() -> Vec<(String, RequiredAccess)> {
+    let needed = |path| if matches!(path, "cluster" | "cluster/health") { &[Monitor] } else { &[Admin] };
     let of_operators =
-        ROUTES.iter().map(|(method, path)| (format!("{method} /cartwheel/{path}"), (&[Admin][..], "")));
+        ROUTES.iter().map(|(method, path)| (format!("{method} /cartwheel/{path}"), (&needed(*path)[..], "")));
     CALLS.iter().map(|(line, required)| ((*line).to_owned(), *required)).chain(of_operators).collect()
 }
 
@@ -365,7 +369,7 @@ async fn probes_need_no_credentials() {
 
 #[test]
 fn the_tests_cover_every_request() {
-    let mut actions = BTreeSet::from([Action::Probe, Action::LogIn, Action::Administer]);
+    let mut actions = BTreeSet::from([Action::Probe, Action::LogIn, Action::Monitor, Action::Administer]);
     actions.extend([Action::ReadBucket, Action::DeleteKeys]);
     let mut kinds = BTreeSet::new();
     for (line, _) in CALLS {

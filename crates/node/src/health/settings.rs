@@ -1,0 +1,55 @@
+//! The settings that must agree between members, because they decide who has access, what a request returns
+//! or what is kept. The handshake checks those without which nodes cannot work together at all.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::Quorum;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::config::Settings;
+use crate::security::Gate;
+
+/// One node's values of these settings, by name.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct CommonSettings(BTreeMap<String, Value>);
+
+impl CommonSettings {
+    pub fn of(settings: &Settings) -> Self {
+        let file = settings.with_defaults();
+        // Compared as counts, because 2 and "quorum" can mean the same.
+        let count = |quorum: Quorum| quorum.resolve(Quorum::Majority, file.n).unwrap_or(file.n);
+        let values = [
+            ("riak_defaults", json!(file.riak_defaults)),
+            ("r", json!(count(settings.core.r))),
+            ("w", json!(count(settings.core.w))),
+            ("fallbacks_fill_reads", json!(file.fallbacks_fill_reads)),
+            ("reap_after_ms", json!(file.reap_after_ms)),
+            ("tombstone_retention_ms", json!(file.tombstone_retention_ms)),
+            ("body_bytes_max", json!(file.body_bytes_max)),
+            ("siblings_bytes_max", json!(file.siblings_bytes_max)),
+            ("data_type_bytes_max", json!(file.data_type_bytes_max)),
+        ];
+        Self(values.map(|(name, value)| (name.to_owned(), value)).into())
+    }
+
+    /// Adds the security settings, which can change while the node runs.
+    pub fn with_security(&self, gate: &Gate) -> Self {
+        let mut values = self.0.clone();
+        values.insert("security".to_owned(), json!(if gate.is_on() { "on" } else { "off" }));
+        if gate.is_on() {
+            let users = gate.file.as_ref().map(|file| file.present()).unwrap_or_default();
+            values.insert("the security file's checksum".to_owned(), json!(users.checksum()));
+        }
+        Self(values)
+    }
+
+    /// Describes each difference from the settings of `peer`. Skips settings that only one side reports.
+    pub fn differences(&self, peer: &str, other: &Self) -> Vec<String> {
+        let describe = |(name, ours)| {
+            let theirs = other.0.get(name).filter(|theirs| *theirs != ours)?;
+            Some(format!("{name} is {ours} here, but {theirs} on {peer}"))
+        };
+        self.0.iter().filter_map(describe).collect()
+    }
+}
