@@ -186,3 +186,27 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="CartwheelRequestsSlow",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="certificate_invalid"}', values: 1x6 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="certificate_invalid"}', values: 0x6 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelCertificateInvalid",alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="reload_failed"}', values: 1x6 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="reload_failed"}', values: 0x6 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelReloadFailed",alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="settings_differ"}', values: 1x6 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="settings_differ"}', values: 0x6 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelSettingsDiffer",alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]

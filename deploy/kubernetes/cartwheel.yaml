@@ -11,6 +11,7 @@
 #     stops immediately.
 #   - Keep `http` on 0.0.0.0, because the probes use the pod's address. With security on, it serves only
 #     health checks.
+#   - Run `cartwheel admin security enable`, which covers every member, whatever files it has mounted.
 #
 # The founding members are cartwheel-0, cartwheel-1 and cartwheel-2. To add a node, increase `replicas`, wait
 # for the pod to run, and join it. The pod becomes ready only after joining:

@@ -36,6 +36,19 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has been catching up for an hour" }
+      - alert: CartwheelCertificateInvalid
+        expr: cartwheel_health_check_failed{check="certificate_invalid"} == 1
+        labels: { severity: critical }
+        annotations: { summary: "a certificate of {{ $labels.instance }} is not valid" }
+      - alert: CartwheelReloadFailed
+        expr: cartwheel_health_check_failed{check="reload_failed"} == 1
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} cannot load its changed certificates or users" }
+      - alert: CartwheelSettingsDiffer
+        expr: cartwheel_health_check_failed{check="settings_differ"} == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: "the settings of {{ $labels.instance }} differ from those of another member" }
   - name: cartwheel
     rules:
       - alert: CartwheelRequestsFail

@@ -8,7 +8,7 @@ scrape_configs:
   - job_name: cartwheel
     static_configs:
       - targets: ["127.0.0.1:8098", "127.0.0.1:8108", "127.0.0.1:8118"]
-    # With security on, use the https addresses and a user with the cartwheel.admin permission:
+    # With security on, use the https addresses and a user with the cartwheel.monitor permission:
     # scheme: https
     # tls_config: { ca_file: ca.pem }
     # basic_auth: { username: prometheus, password_file: password }

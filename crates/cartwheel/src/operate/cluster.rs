@@ -7,6 +7,7 @@ mod space;
 pub mod status;
 mod transfers;
 mod upkeep;
+mod warnings;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -249,20 +250,8 @@ pub async fn stage(client: &Client, json: bool, change: &ChangeReport) -> Result
 }
 
 pub async fn print_staged(client: &Client, json: bool, response: &AdminAnswer) -> Result<ExitCode, String> {
-    let alive = alive_members_to_remove(client, &response.staged).await?;
-    print_result(json, response, |response| show::admin_response(response, &alive))
-}
-
-/// Returns the members that the staged changes treat as dead although the node can still reach them.
-async fn alive_members_to_remove(client: &Client, changes: &[ChangeReport]) -> Result<Vec<String>, String> {
-    let dead = changes.iter().filter(|change| change.dead || change.change == ChangeKind::Remove);
-    let dead: Vec<&String> = dead.map(|change| &change.node).collect();
-    if dead.is_empty() {
-        return Ok(Vec::new());
-    }
-    let members = client.cluster().await?.members;
-    let alive = members.into_iter().filter(|member| ["alive", "self"].contains(&member.seen.as_str()));
-    Ok(alive.map(|member| member.name).filter(|name| dead.contains(&name)).collect())
+    let warnings = warnings::of_changes(client, &response.staged).await?;
+    print_result(json, response, |response| show::admin_response(response, &warnings))
 }
 
 /// Prints the plan and then commits exactly that plan. Fails if it is not the `expected` one.
@@ -278,7 +267,7 @@ async fn commit(
         return Err(format!("the staged plan is {now}, not {expected}; review it with `plan`"));
     }
     if !json {
-        print_line(&show::plan(&plan, &alive_members_to_remove(client, &plan.changes).await?));
+        print_line(&show::plan(&plan, &warnings::of_changes(client, &plan.changes).await?));
     }
     let request = CommitRequest { plan: Some(plan.plan), force };
     let response: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;

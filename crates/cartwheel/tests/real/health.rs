@@ -6,9 +6,10 @@ use std::process::Child;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Node, cartwheel, command, wait_until, wait_until_ok};
+use crate::cluster::{Cluster, Node, cartwheel, command, free_address, wait_until, wait_until_ok};
 use crate::fake_clock::{self, set_clock};
 use crate::http::{get, put};
+use crate::https::{Authority, client_tls_config};
 
 fn page(node: &Node, path: &str) -> String {
     get(node.http, path).map(|response| response.body).unwrap_or_default()
@@ -247,4 +248,78 @@ fn a_node_that_does_not_serve_yet_turns_load_balancers_away() {
         [own_places(&nodes[0], "not_serving"), cluster_places(&nodes[1], &nodes[0], "not_serving")].concat()
     });
     assert_eq!(status_of(&nodes[0], "/health/checks"), 200);
+}
+
+/// Waits until `ok-to-stop` refuses to stop `name`, and gives `reason`.
+fn wait_until_stop_is_refused(asked: &Node, name: &str, reason: &str) {
+    wait_until_ok("the stop is refused", || {
+        let output = asked.cluster_command(&["ok-to-stop", name]);
+        let is_refused =
+            output.status.code() == Some(1) && String::from_utf8_lossy(&output.stdout).contains(reason);
+        if is_refused { Ok(()) } else { Err(format!("{output:?}")) }
+    });
+}
+
+#[test]
+fn only_the_member_with_a_full_disk_may_stop() {
+    let mut cluster = Cluster::of_three();
+    cluster.nodes[2].terminate();
+    cluster.nodes[2].configure_also("disk_reserve_bytes = 1000000000000000", "");
+    cluster.nodes[2].start();
+    let asked = &cluster.nodes[0];
+    wait_until_stop_is_refused(asked, "n2", "disk_full on n3");
+    wait_until("n3 may stop", || asked.cluster_command(&["ok-to-stop", "n3"]).status.success());
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn an_expired_certificate_and_a_broken_renewal_show() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let authority = Authority::new(&dir.path().join("ca"));
+    let mut node = Node::new(&dir, "n1");
+    node.configure("test", &[("n1", node.peer)]);
+    node.configure_also(&format!("https = \"{}\"", free_address()), &client_tls_config(&authority, &node));
+    authority.certify_expired("n1", node.dir());
+    node.start();
+    let watched = |check| Watched { node: &node, asked: &node, check };
+    wait_until_all_show(true, || watched("certificate_invalid").places());
+    authority.certify("n1", dir.path());
+    let install = |file| _ = fs::copy(dir.path().join(file), node.dir().join(file)).expect("copied");
+    watched("reload_failed").shows_and_clears(
+        || install("n1.pem"),
+        |()| {
+            wait_until_stop_is_refused(&node, "n1", "reload_failed on n1");
+            install("n1.key");
+        },
+    );
+    wait_until_all_show(false, || watched("certificate_invalid").places());
+}
+
+#[test]
+#[ignore = "second tier: slow"]
+fn members_that_differ_in_security_show_it() {
+    let mut cluster = Cluster::of_three();
+    let file = cluster.nodes[0].dir().join("security.toml");
+    let write = |text| fs::write(&file, text).expect("written");
+    write("");
+    cluster.nodes[0].terminate();
+    cluster.nodes[0].configure_also("security = \"security.toml\"", "");
+    cluster.nodes[0].start();
+    let open = &cluster.nodes[2];
+    Watched { node: open, asked: open, check: "settings_differ" }.shows_and_clears(
+        || write("enabled = true"),
+        |()| {
+            assert!(page(open, "/health").contains(r#"security is "off" here, but "on" on n1"#));
+            write("");
+        },
+    );
+}
+
+#[test]
+fn settings_are_compared_by_their_effect() {
+    let cluster = Cluster::of_three_each(|index| ["", "w = 2", "riak_defaults = true"][index].to_owned());
+    wait_until("only the real difference shows", || {
+        page(&cluster.nodes[0], "/health")
+            .contains("settings_differ: riak_defaults is false here, but true on n3\n")
+    });
 }

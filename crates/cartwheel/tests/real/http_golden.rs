@@ -16,8 +16,8 @@ use crate::cluster::wait_until_ok;
 use crate::http::send;
 use crate::recorded;
 
-/// Header fields that depend on the connection or the cluster, and not on the content of a response.
-const IGNORED_HEADERS: [&str; 3] = ["connection", "date", "x-cartwheel-homes"];
+/// Header fields that depend on the connection or the cluster, or that only Cartwheel sends.
+const IGNORED_HEADERS: [&str; 4] = ["connection", "date", "x-cartwheel-homes", "x-cartwheel-warning"];
 /// Request line fragments that identify listings.
 const LISTINGS: [&str; 3] = ["/index/", "keys=", "buckets="];
 

@@ -53,5 +53,6 @@ mod security;
 mod shared_security;
 mod siblings;
 mod signals;
+mod slips;
 mod tls;
 mod types;

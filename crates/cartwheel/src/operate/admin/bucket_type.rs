@@ -1,11 +1,11 @@
 use std::process::ExitCode;
 
-use cartwheel_node::{TypeReport, TypeRequest};
+use cartwheel_node::{TypeReport, TypeRequest, describe_ignored_props};
 use serde_json::{Map, Value};
 
 use super::erlang::term;
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_refusal, print_success};
+use crate::common::output::{print_line, print_progress, print_refusal, print_success};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -53,7 +53,10 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> 
     };
     let request = TypeRequest { name: name.clone(), props };
     match client.try_post(&format!("/cartwheel/types/{verb}"), &request).await? {
-        Ok(()) => print_success(&format!("{name} {done}")),
+        Ok(()) => {
+            warn_of_ignored(&request.props);
+            print_success(&format!("{name} {done}"))
+        }
         Err(why) => print_refusal(&format!("Error {doing} bucket type {name}:\n{why}")),
     }
 }
@@ -76,6 +79,14 @@ async fn status(name: &str, client: &Client) -> Result<ExitCode, String> {
         print_line(&format!("{property}: {}", term(value)));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn warn_of_ignored(props: &Map<String, Value>) {
+    // The node has already checked `n_val` against the cluster's N.
+    let props = cartwheel_riak::props::read(props, u8::MAX).unwrap_or_default();
+    if let Some(warning) = describe_ignored_props(&props) {
+        print_progress(&format!("cartwheel: warning: {warning}"));
+    }
 }
 
 fn parse_props(text: &str) -> Result<Map<String, Value>, &'static str> {

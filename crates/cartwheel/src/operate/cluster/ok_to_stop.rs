@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cartwheel_core::membership::{MemberCondition, StopCheck, member_name};
+use cartwheel_node::HealthReport;
 use http::Method;
 use serde::Serialize;
 
@@ -50,7 +51,8 @@ pub async fn run(
         let survey = survey(&client.patient()).await?;
         let member = stopping_member(&survey, name.as_deref())?;
         let check = stop_check(&survey);
-        let now: Vec<String> = check.obstacles(&member).iter().map(ToString::to_string).collect();
+        let mut now: Vec<String> = check.obstacles(&member).iter().map(ToString::to_string).collect();
+        now.extend(health_obstacles(&survey, &check, &member));
         let is_other = |node: &&NodeSurvey| node.name != member && check.members.contains_key(&node.name);
         let gives_up = match give_up_after {
             Some(seconds) if is_any_down(client, survey.nodes.iter().filter(is_other)).await => {
@@ -116,6 +118,31 @@ fn stop_check(Survey { cluster, nodes }: &Survey) -> StopCheck {
         check.members.insert(name.clone(), condition.ok_or_else(|| silent.clone().unwrap_or_default()));
     }
     check
+}
+
+/// Returns why the other members could not cover for `stopping`, or why it might not start again.
+fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<String> {
+    // No quorum depends on a node that is not a member.
+    if !check.members.contains_key(stopping) {
+        return Vec::new();
+    }
+    let remains = |name: &String| name != stopping && check.members.contains_key(name);
+    let mut obstacles = Vec::new();
+    for NodeSurvey { name, report, .. } in &survey.nodes {
+        let Some(report) = report else { continue };
+        for failed in report.health.iter().flat_map(HealthReport::failed) {
+            if (remains(name) && failed.affects_quorum()) || (name == stopping && failed.affects_restart()) {
+                obstacles.push(failed.describe(name));
+            }
+        }
+        // A running member can owe its quorum to the one that stops.
+        for peer in report.suspected.iter().filter(|peer| remains(name) && remains(peer)) {
+            if check.members[peer].is_ok() {
+                obstacles.push(format!("{name} gets no answer from {peer}"));
+            }
+        }
+    }
+    obstacles
 }
 
 /// Returns whether any of `nodes` is down. A node that is opening its store has no report either, but it

@@ -97,8 +97,7 @@ fn staged_change(change: &ChangeReport) -> String {
     }
 }
 
-/// `alive_but_removed` lists the members that the plan treats as dead although they are reachable.
-pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
+pub fn plan(plan: &PlanReport, warnings: &[String]) -> String {
     let mut lines = Vec::new();
     if !plan.changes.is_empty() {
         lines.push(staged_changes(&plan.changes));
@@ -117,12 +116,7 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
     if plan.restarts {
         lines.push("the change in progress restarts with these nodes".to_owned());
     }
-    lines.extend(alive_but_removed.iter().map(|name| {
-        format!(
-            "warning: {name} is alive, and data that only it holds would be lost: `leave`, or `replace` without `dead`, hands off that data \
-             first; `clear` discards the staged changes"
-        )
-    }));
+    lines.extend_from_slice(warnings);
     if plan.abandoned > 0 {
         let partitions = counted(plan.abandoned, "partition");
         lines.push(format!("warning: every home of {partitions} is declared dead, so data can be lost"));
@@ -132,12 +126,12 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
     lines.join("\n")
 }
 
-pub fn admin_response(response: &AdminAnswer, alive_but_removed: &[String]) -> String {
+pub fn admin_response(response: &AdminAnswer, warnings: &[String]) -> String {
     let mut staged = staged_changes(&response.staged).trim_end().to_owned();
     staged.extend(response.staged_n.map(|n| format!("\n  n is raised to {n}")));
     match (&response.plan, &response.problem) {
         (Some(planned), _) => {
-            format!("{}\ncommit it: cartwheel cluster commit", plan(planned, alive_but_removed))
+            format!("{}\ncommit it: cartwheel cluster commit", plan(planned, warnings))
         }
         (None, Some(problem)) => format!(
             "{staged}\nthese changes cannot be committed: {}\n\

@@ -52,9 +52,9 @@ impl ClusterStatus {
                 MemberHealth::Unknown { error } => {
                     lines.push(format!("health of {name} is unknown: {error}"));
                 }
-                MemberHealth::Known(health) => lines.extend(health.failed().map(|check| {
-                    format!("{} on {name}: {}", check.name, check.message.as_deref().unwrap_or_default())
-                })),
+                MemberHealth::Known(health) => {
+                    lines.extend(health.failed().map(|check| check.describe(name)))
+                }
             }
         }
         lines

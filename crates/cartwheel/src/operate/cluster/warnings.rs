@@ -1,0 +1,40 @@
+//! Warnings about staged changes that are valid, but may be mistakes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_node::{ChangeKind, ChangeReport, MemberReport};
+
+use crate::common::client::Client;
+
+pub async fn of_changes(client: &Client, changes: &[ChangeReport]) -> Result<Vec<String>, String> {
+    let members = client.cluster().await?.members;
+    let mut warnings = Vec::new();
+    for MemberReport { name, seen, .. } in &members {
+        let mut dead = changes.iter().filter(|change| change.dead || change.change == ChangeKind::Remove);
+        if ["alive", "self"].contains(&seen.as_str()) && dead.any(|change| change.node == *name) {
+            warnings.push(format!(
+                "warning: {name} is alive, and data that only it holds would be lost: `leave`, or `replace` \
+                 without `dead`, hands off that data first; `clear` discards the staged changes"
+            ));
+        }
+    }
+    warnings.extend(of_emptied_zones(&members, changes));
+    Ok(warnings)
+}
+
+fn of_emptied_zones(members: &[MemberReport], changes: &[ChangeReport]) -> Vec<String> {
+    let members = members.iter().filter(|member| member.status == "member");
+    let mut zones: BTreeMap<_, _> = members.map(|member| (&member.name, &member.zone)).collect();
+    let before: BTreeSet<_> = zones.values().copied().filter(|zone| !zone.is_empty()).collect();
+    for ChangeReport { node, change, zone, .. } in changes {
+        match change {
+            ChangeKind::Leave | ChangeKind::Remove => _ = zones.remove(node),
+            ChangeKind::Join | ChangeKind::Set => zones.extend(zone.as_ref().map(|zone| (node, zone))),
+            // The replacement inherits the zone.
+            ChangeKind::Replace => {}
+        }
+    }
+    let after: BTreeSet<_> = zones.into_values().collect();
+    let describe = |zone| format!("warning: zone {zone} will have no members; zones left: {}", after.len());
+    before.difference(&after).map(describe).collect()
+}
