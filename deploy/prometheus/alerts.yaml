@@ -36,6 +36,19 @@ groups:
         for: 1h
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has been catching up for an hour" }
+      - alert: CartwheelCertificateInvalid
+        expr: cartwheel_health_check_failed{check="certificate_invalid"} == 1
+        labels: { severity: critical }
+        annotations: { summary: "a certificate of {{ $labels.instance }} is not valid" }
+      - alert: CartwheelReloadFailed
+        expr: cartwheel_health_check_failed{check="reload_failed"} == 1
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} cannot load its changed certificates or users" }
+      - alert: CartwheelSettingsDiffer
+        expr: cartwheel_health_check_failed{check="settings_differ"} == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: "the settings of {{ $labels.instance }} differ from those of another member" }
   - name: cartwheel
     rules:
       - alert: CartwheelRequestsFail
@@ -56,6 +69,12 @@ groups:
           or (cartwheel_files_damaged_total > 0 unless cartwheel_files_damaged_total offset 1h)
         labels: { severity: warning }
         annotations: { summary: "files on the disk of {{ $labels.instance }} were damaged" }
+      - alert: CartwheelBackupOverdue
+        # Fires at an age of 36 hours, and gives a new node a day for its first backup.
+        expr: time() - cartwheel_backup_timestamp_seconds > 12 * 3600
+        for: 1d
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has no recent backup" }
       - alert: CartwheelScrubOverdue
         expr: time() - cartwheel_scrub_end_timestamp_seconds > 7 * 86400
         for: 3d

@@ -38,7 +38,8 @@ pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 pub(super) fn action(head: &Parts) -> Option<Action> {
     match head.uri.path() {
         "/health" | "/health/checks" | "/ready" if is_read(head) => Some(Action::Probe),
-        "/metrics" | "/status" | "/status.json" => Some(Action::Administer),
+        "/metrics" => Some(Action::Monitor),
+        "/status" | "/status.json" => Some(Action::Administer),
         "/replicas" => Some(Action::ReadObject),
         "/stats" => Some(Action::GetNodeInfo),
         _ => None,
@@ -67,8 +68,8 @@ impl ClientApi {
             ));
         }
         let page = match head.uri.path() {
-            "/health" => Ok(health::liveness(&self.health.report())),
-            "/health/checks" => Ok(health::checks(&self.health.report())),
+            "/health" => Ok(health::liveness(&self.public_health())),
+            "/health/checks" => Ok(health::checks(&self.public_health())),
             "/ready" => self.ready().await,
             "/metrics" => self.metrics_text().await,
             "/status" => Ok(status_page()),
@@ -92,8 +93,14 @@ impl ClientApi {
         Ok(code.add_to(render(StatusCode::SERVICE_UNAVAILABLE, TEXT, why)))
     }
 
+    fn public_health(&self) -> crate::HealthReport {
+        let report = self.health.report();
+        if self.gate.is_on() { report.for_strangers() } else { report }
+    }
+
     async fn metrics_text(&self) -> Result<Response, AdminError> {
-        Ok(render(StatusCode::OK, OPEN_METRICS, self.metrics.text(self.full_report().await?)))
+        let text = self.metrics.text(self.full_report().await?);
+        Ok(render(StatusCode::OK, OPEN_METRICS, self.rejections.metrics_text() + &text))
     }
 
     async fn riak_stats(&self) -> Result<Response, AdminError> {
