@@ -1,5 +1,6 @@
 //! CSV files, as in RFC 4180, with a header line.
 
+mod quotes;
 mod reader;
 mod utf8_stream;
 

@@ -60,7 +60,7 @@ impl Input {
         let extension = self.path.extension().unwrap_or_default().to_ascii_lowercase();
         let format = stated.unwrap_or(if !text.starts_with(['{', '[']) {
             let is_csv = is_plain || extension == "csv" || extension == "tsv" || text.starts_with("bucket");
-            if is_csv { Format::Csv } else { Format::Export }
+            if is_csv && extension != "jsonl" && extension != "ndjson" { Format::Csv } else { Format::Export }
         } else if !text.contains("\"cartwheel_export\"")
             && (is_plain || has_field("value") || !(has_field("crc32c") || has_field("props")))
         {
@@ -87,7 +87,7 @@ impl Input {
             [b'{', ..] if start.contains(&b'\r') => "the lines end with a bare CR; expected LF or CRLF",
             [b'{', ..] => return Ok(format),
             _ => {
-                "expected an export header, the line that contains `cartwheel_export`; for CSV, give --bucket"
+                "expected an export header, the line that contains `cartwheel_export`, or plain JSON Lines; for CSV, give --format csv"
             }
         };
         Err(self.error_at(1, problem))

@@ -11,7 +11,6 @@ use cartwheel_core::{Answer, Key};
 use cartwheel_node::data::shown;
 use cartwheel_riak::content::Content;
 use cartwheel_riak::datatype::{json, kind_name};
-use serde::de::IgnoredAny;
 
 pub use self::reader::{Columns, Reader};
 
@@ -109,7 +108,8 @@ impl Row {
         let content_type = self.content_type.as_deref().unwrap_or_default();
         let is_declared = content_type.starts_with(JSON.as_bytes()) || content_type.ends_with(b"+json");
         let is_valid = |text: &str| {
-            !text.trim_start().starts_with(['"', 'n']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+            !text.trim_start().starts_with(['"', 'n'])
+                && serde_json::from_str::<serde_json::Value>(text).is_ok()
         };
         self.datatype.is_some() || (is_declared && str::from_utf8(&self.value).is_ok_and(is_valid))
     }

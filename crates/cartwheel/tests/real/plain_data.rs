@@ -84,6 +84,8 @@ fn a_bad_line_is_named() {
         (&b"id,value\n1,a\n"[..], "line 1: there is no column `key`"),
         (b"key,value\n1,a\n2\n", "line 3: the row has fewer cells"),
         (b"key,value\n1,a,b\n", "line 2: the row has 3 cells"),
+        (b"key,value\na,\"milk\nb,\"tea\"\nc,x\n", "line 2: text follows a closing quote"),
+        (b"key,value\na,5\" \"x\"\nb,\"Big\" cheese\n", "line 3: text follows a closing quote"),
         (b"key,value\n,a\n", "line 2: `key` must be"),
         (b"key,value\n1,5 \x80\n", "line 2: the file is not in UTF-8"),
         (b"key,value,price\n1,a,2\n", "line 2: unknown column `price`"),

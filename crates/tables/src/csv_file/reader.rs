@@ -5,7 +5,7 @@ use std::path::Path;
 
 use csv::{ByteRecord, StringRecord};
 
-use super::utf8_stream::{ROW_BYTES_MAX, Utf8Stream};
+use super::utf8_stream::Utf8Stream;
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 
@@ -24,6 +24,8 @@ pub struct Reader {
     pub line: u64,
     /// Whether all records so far were valid Unicode. Others are read as Latin-1.
     pub is_unicode: bool,
+    /// Whether text follows a closing quote in the current record, which may then have swallowed other rows.
+    pub has_stray_quote: bool,
 }
 
 impl Reader {
@@ -54,7 +56,9 @@ impl Reader {
     }
 
     fn at_start(path: &Path, separator: u8) -> Result<Self, String> {
-        let stream = File::open(path).and_then(Utf8Stream::new).map_err(|error| error.to_string())?;
+        let stream = File::open(path)
+            .and_then(|file| Utf8Stream::new(file, separator))
+            .map_err(|error| error.to_string())?;
         let csv = csv::ReaderBuilder::new()
             .delimiter(separator)
             .has_headers(false)
@@ -69,6 +73,7 @@ impl Reader {
             is_padded: false,
             line: 0,
             is_unicode: true,
+            has_stray_quote: false,
         })
     }
 
@@ -113,6 +118,10 @@ impl Reader {
         field.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(field)
     }
 
+    pub fn set_row_bytes_max(&mut self, bytes: usize) {
+        self.csv.get_mut().row_bytes_max = bytes;
+    }
+
     pub fn bytes_read(&self) -> u64 {
         self.csv.position().byte()
     }
@@ -137,8 +146,11 @@ impl Reader {
             let inner_line_feeds = bytes.as_slice().iter().filter(|byte| **byte == b'\n').count();
             self.line = self.csv.position().line() - inner_line_feeds as u64;
             if self.csv.get_ref().is_exhausted {
-                return Err(format!("a quote is not closed, or the row has more than {ROW_BYTES_MAX} bytes"));
+                let limit = self.csv.get_ref().row_bytes_max;
+                return Err(format!("a quote is not closed, or the row has more than {limit} bytes"));
             }
+            let end = self.bytes_read();
+            self.has_stray_quote = self.csv.get_mut().quotes.take_strays_before(end);
             self.line -= 1;
             let record = StringRecord::from_byte_record(bytes);
             self.is_unicode &= record.is_ok();

@@ -3,8 +3,10 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 
+use super::quotes::Quotes;
+
 /// Keeps an unclosed quote from pulling the rest of the file into memory.
-pub const ROW_BYTES_MAX: usize = 4 << 20;
+const ROW_BYTES_MAX: usize = 4 << 20;
 
 type ByteOrder = fn([u8; 2]) -> u16;
 
@@ -17,12 +19,14 @@ pub struct Utf8Stream {
     follows_carriage_return: bool,
     has_last_line_feed: bool,
     row_bytes: usize,
+    pub row_bytes_max: usize,
+    pub quotes: Quotes,
     /// Whether the last read hit the end of the file or the row size limit.
     pub is_exhausted: bool,
 }
 
 impl Utf8Stream {
-    pub fn new(file: File) -> io::Result<Self> {
+    pub fn new(file: File, separator: u8) -> io::Result<Self> {
         let mut file = BufReader::new(file);
         let (mark_bytes, unit_of): (_, Option<ByteOrder>) = match file.fill_buf()? {
             [0xef, 0xbb, 0xbf, ..] => (3, None),
@@ -41,6 +45,8 @@ impl Utf8Stream {
             follows_carriage_return: false,
             has_last_line_feed: false,
             row_bytes: 0,
+            row_bytes_max: ROW_BYTES_MAX,
+            quotes: Quotes::new(separator),
             is_exhausted: false,
         })
     }
@@ -83,11 +89,12 @@ impl Read for Utf8Stream {
         while self.position == self.converted.len() && !self.has_last_line_feed {
             self.convert_more()?;
         }
-        let bytes = if self.row_bytes > ROW_BYTES_MAX {
+        let bytes = if self.row_bytes > self.row_bytes_max {
             0
         } else {
             (&self.converted[self.position..]).read(buffer)?
         };
+        self.quotes.scan(&buffer[..bytes]);
         self.position += bytes;
         self.row_bytes += bytes;
         self.is_exhausted = bytes == 0;

@@ -64,8 +64,9 @@ impl Reader {
     ) -> Result<Self, String> {
         let key = columns.key_column.as_deref().unwrap_or("key");
         let open = |path: &Path| csv_file::Reader::open(path, |name| name.eq_ignore_ascii_case(key));
-        let csv = (format == Format::Csv).then(|| input.reopen(open)).transpose()?;
-        if let Some(csv) = &csv {
+        let mut csv = (format == Format::Csv).then(|| input.reopen(open)).transpose()?;
+        if let Some(csv) = &mut csv {
+            csv.set_row_bytes_max(cartwheel_node::data::LINE_BYTES_MAX);
             input.line = csv.line;
             if !csv.names.iter().any(|name| name.eq_ignore_ascii_case(key)) {
                 return Err(input.error(&no_key(key)));
@@ -108,6 +109,12 @@ impl Reader {
         }
         if !csv.is_unicode {
             return Err("the file is not in UTF-8; save it as \"CSV UTF-8\"".into());
+        }
+        if csv.has_stray_quote {
+            return Err(
+                "text follows a closing quote; put the whole cell in quotes, and double those inside it"
+                    .into(),
+            );
         }
         if csv.is_short() {
             return Err(format!("the row has fewer cells than the {} of the header", csv.names.len()));

@@ -79,7 +79,12 @@ impl Replacement<'_> {
     pub fn plan(&self) -> (ReplaceOutcome, Vec<ClientOp>) {
         let file = self.file.expired(self.now);
         if !file.is_found() {
-            return (ReplaceOutcome::Expired, Vec::new());
+            let is_bad = self.held.siblings.is_found() && self.outside_window(&[]).is_none();
+            let why = "its value in the file has expired, so you may want to delete it";
+            return (
+                if is_bad { ReplaceOutcome::Failed(why.into()) } else { ReplaceOutcome::Expired },
+                Vec::new(),
+            );
         }
         let held = shown(self.held.clone());
         let state = self.wanted_state(&file, &held);
@@ -262,7 +267,11 @@ fn with_details_of(plain: &Version, replaced: Option<&Version>) -> Version {
     if let Some(new) = content_of(plain) {
         let text = || Content { content_type: Some("text/plain".into()), ..Content::default() };
         let mut content = replaced.and_then(content_of).unwrap_or_else(text);
-        if content.value != new.value {
+        // JSON Lines cannot have the line breaks of a document.
+        let on_one_line = content.value.trim_ascii().iter().filter(|byte| !b"\r\n".contains(byte));
+        let is_same_json =
+            new.content_type.as_deref() == Some(b"application/json") && on_one_line.eq(&new.value);
+        if content.value != new.value && !is_same_json {
             content = Content { value: new.value, charset: None, content_encoding: None, ..content };
         }
         content.content_type = new.content_type.or(content.content_type);

@@ -119,3 +119,16 @@ fn a_key_without_a_tombstone_is_not_known_to_be_in_the_window() {
     exported.overwrite(1, "old");
     assert_eq!(Key::new(Policy::KeepSiblings).plan(&exported.state), (ReplaceOutcome::Missing, Vec::new()));
 }
+
+#[test]
+fn a_bad_write_over_a_value_that_has_since_expired_is_reported() {
+    let mut key = Key::new(Policy::KeepSiblings);
+    key.overwrite(1, "old");
+    let file = Siblings::from_versions(vec![Version {
+        expiry: Expiry(WallTime(250)),
+        ..key.state.versions()[0].clone()
+    }]);
+    assert_eq!(key.plan(&file).0, ReplaceOutcome::Expired);
+    key.overwrite(150, "bad");
+    assert!(matches!(key.plan(&file).0, ReplaceOutcome::Failed(_)));
+}
