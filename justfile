@@ -75,9 +75,10 @@ bench-costs *options:
 bench-background seconds="40":
     bench/background.sh {{seconds}}
 
-# Compare what requests and a backup cost with 0.4 and with 4 GiB on a node (docs/operate/performance.md).
+# Measure what requests, space and starts cost as a store outgrows memory (docs/operate/performance.md).
 bench-growth:
     bench/growth.sh
+    python3 -B bench/costs/sizing.py
 
 # Compare the CPU time of carts as applications with that of the built-in ones (docs/use/testing.md). Needs the Python package.
 bench-applications:

@@ -9,6 +9,7 @@ mod batch;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
+use std::time::Instant;
 
 use cartwheel_core::Key;
 use cartwheel_core::datatype::SMALL_BYTES_MAX;
@@ -21,6 +22,7 @@ use crate::database::EngineError;
 use crate::disk_space::AllowedUpdates;
 use crate::engine::Engine;
 use crate::handle::{Completions, failed_update};
+use crate::read_ahead::ReadAhead;
 
 pub const BATCH_UPDATES_MAX: usize = 512;
 
@@ -49,6 +51,7 @@ pub struct Committer {
     unsynced: Option<UnsyncedCommit>,
     /// Updates taken from the queue that are not in a batch yet.
     pending: VecDeque<QueuedUpdate>,
+    read_ahead: ReadAhead,
 }
 
 struct UnsyncedCommit {
@@ -61,7 +64,14 @@ struct UnsyncedCommit {
 
 impl Committer {
     pub fn new(engine: Arc<Engine>, completions: Completions) -> Self {
-        Self { engine, completions, cancellations: Arc::default(), unsynced: None, pending: VecDeque::new() }
+        Self {
+            engine,
+            completions,
+            cancellations: Arc::default(),
+            unsynced: None,
+            pending: VecDeque::new(),
+            read_ahead: ReadAhead::default(),
+        }
     }
 
     pub fn has_pending(&self) -> bool {
@@ -127,13 +137,15 @@ impl Committer {
         let mut applied = Vec::with_capacity(expected);
         let mut bytes = 0;
         while updates.len() < BATCH_UPDATES_MAX && bytes < BATCH_BYTES_MAX as u64 {
-            if self.pending.is_empty() {
+            // On a slow disk, each latecomer would delay the batch by a read.
+            if self.pending.is_empty() && !self.read_ahead.is_on() {
                 self.pending.extend(queue.try_iter().flatten());
             }
             let has_room = batch.record_bytes() < BATCH_BYTES_MAX as u64;
             let Some(queued) = self.pending.pop_front_if(|next| has_room || batch.contains(&next.key)) else {
                 break;
             };
+            self.read_ahead.before_record(&self.engine, |index| Some(self.pending.get(index)?.key.clone()));
             if !self.cancellations.take(queued.ticket) {
                 continue;
             }
@@ -144,6 +156,7 @@ impl Committer {
             };
             updates.push(queued);
         }
+        self.read_ahead.end_record(Instant::now());
         (updates, applied)
     }
 

@@ -113,6 +113,10 @@ struct DatabaseState {
     disk_space: DiskSpace,
     /// A cap on a generation's memory, so that tests with little data produce tables.
     memory_max: AtomicU64,
+    /// The size of all batches since the database was opened.
+    written_bytes: AtomicU64,
+    /// The size of the records that may have been overwritten since the last compaction.
+    replaced_bytes: AtomicU64,
     tasks: Tasks,
     slack: Slack,
 }
@@ -197,6 +201,8 @@ impl Database {
     ) -> Result<Self, EngineError> {
         let tables = trees.each_ref().map(|tree| Arc::new(tree.snapshot()));
         let shared = Arc::new(DatabaseState {
+            written_bytes: AtomicU64::new(0),
+            replaced_bytes: AtomicU64::new(trees[Keyspace::Records as usize].upper_bytes()),
             path: path.to_owned(),
             trees,
             journal: Mutex::new(journal),
@@ -273,7 +279,10 @@ impl Database {
         let sequence = journal.write(|payload| batch.encode(payload))?;
         self.shared.removals.add(batch.removals(sequence).collect());
         let records = batch.changes().iter().filter(|change| change.keyspace == Keyspace::Records);
-        records.for_each(|change| self.token_filter.add(&change.key));
+        for Change { key, value, .. } in records {
+            self.token_filter.add(key, value.as_ref().map_or(0, |value| value.len()));
+        }
+        self.shared.written_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         let noted = self.shared.sweeps.note(batch.changes());
         let mut maps = active.write();
         let before = maps.bytes;
@@ -389,6 +398,19 @@ impl Database {
     /// Records that a batch has shrunk records by `bytes`.
     pub fn note_freed(&self, bytes: u64) {
         self.shared.removals.freed_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Records that a batch has overwritten records of `bytes`.
+    pub fn note_replaced(&self, bytes: u64) {
+        self.shared.replaced_bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    /// Looks for a record without reading the disk. Returns `None` if only the tables can tell.
+    pub fn record_in_memory(&self, key: &[u8]) -> Option<Option<StoredValue>> {
+        if self.token_filter.excludes(key) {
+            return Some(None);
+        }
+        self.shared.view().recent(Keyspace::Records, key, u64::MAX)
     }
 
     pub fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Slice>, EngineError> {

@@ -17,6 +17,7 @@
 mod expiries;
 mod hint_totals;
 mod index;
+mod reading;
 mod recent;
 mod reindex;
 mod scan;
@@ -41,12 +42,12 @@ use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
-use cartwheel_wire::{decode_key, encode_key, is_delta, key_fits};
+use cartwheel_wire::{decode_key, is_delta};
 use indexmap::IndexMap;
 
 use crate::cluster_file;
 use crate::database::{
-    Batch, Builder, Database, EngineError, Gaps, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot, StoredValue,
+    Batch, Builder, Database, EngineError, Gaps, KEYSPACES, KeyRange, Keyspace, Slice, Snapshot,
 };
 use crate::disk_space::AllowedUpdates;
 use crate::error::OpenError;
@@ -54,6 +55,8 @@ use crate::fault::Faults;
 use crate::file_system::{TEMPORARY, parent_of, remove_directory, sync_directory, with_suffix};
 use crate::identity::Identity;
 use crate::lock::DirectoryLock;
+use crate::queue::Queue;
+use crate::reader::Task;
 use crate::record::{Damage, decode_with_checksum};
 use crate::scrub::Scrub;
 use crate::sync::lock;
@@ -90,6 +93,8 @@ pub struct Engine {
     /// Set as soon as the ring is known.
     trees: OnceLock<Trees>,
     recent: RecentRecords,
+    /// The queue of the reader threads.
+    pub reads: Arc<Queue<Task>>,
     /// The state in the cluster files. Locked while they are written.
     pub saved_cluster: Mutex<Option<Arc<Cluster>>>,
     pub scrub: Scrub,
@@ -122,15 +127,18 @@ impl RecordChange {
         value_bytes(&self.now) > value_bytes(&self.before)
     }
 
+    /// Estimates the size of the record that the batch replaces, with its index entries.
+    fn replaced_bytes(&self) -> u64 {
+        const RECORD_BYTES: u64 = 100;
+        let key_bytes = self.key.key().len() as u64;
+        self.before.as_ref().map_or(0, |before| before.siblings.value_bytes() + RECORD_BYTES + 2 * key_bytes)
+    }
+
     /// Estimates the bytes freed by a delete, a reap, a handoff or a much smaller value. Regular merges keep
     /// up with all other writes.
     fn freed_bytes(&self) -> u64 {
-        /// The size of a small record with its index entries.
-        const RECORD_BYTES: u64 = 100;
         match (&self.before, &self.now) {
-            (Some(before), None) => {
-                before.siblings.value_bytes() + RECORD_BYTES + 2 * self.key.key().len() as u64
-            }
+            (Some(_), None) => self.replaced_bytes(),
             (Some(before), Some(now)) if !now.siblings.is_found() => before.siblings.value_bytes(),
             (Some(before), Some(now)) => {
                 let before = before.siblings.value_bytes();
@@ -233,6 +241,7 @@ impl Engine {
             displaced: OnceLock::new(),
             trees: OnceLock::new(),
             recent: RecentRecords::default(),
+            reads: Arc::default(),
             saved_cluster: Mutex::default(),
             scrub: Scrub::default(),
             faults: Faults::default(),
@@ -378,54 +387,6 @@ impl Engine {
         self.fenced.load(Ordering::SeqCst)
     }
 
-    /// Returns the record of `key` as of the last commit, if it is in the cache of decoded records.
-    pub fn recent(&self, key: &Key) -> Option<Record> {
-        if self.is_fenced() { None } else { self.recent.get(key) }
-    }
-
-    /// Reads a record as of the last commit, even if that commit is not synced yet.
-    pub fn read(&self, key: &Key) -> Result<Option<Record>, StorageError> {
-        self.check_not_fenced()?;
-        if let Some(record) = self.recent.get(key) {
-            return Ok(Some(record));
-        }
-        let moment = self.recent.moment();
-        let record = self.read_stored(key, &encode_key(key), |encoded| copy_encoded(&encoded))?;
-        if let Some(record) = &record {
-            self.recent.note_read(moment, key, record);
-        }
-        Ok(record)
-    }
-
-    /// Reads a record for an update. Unlike [`read`](Self::read), this does not cache it, because the commit
-    /// will cache the new record.
-    pub fn read_for_update(&self, key: &Key, disk_key: &[u8]) -> Result<Option<Record>, StorageError> {
-        self.check_not_fenced()?;
-        match self.recent.get(key) {
-            Some(record) => Ok(Some(record)),
-            None => self.read_stored(key, disk_key, Bytes::from),
-        }
-    }
-
-    /// Reads a record from the database. `take` produces the buffer that the decoded values will share.
-    fn read_stored(
-        &self,
-        key: &Key,
-        disk_key: &[u8],
-        take: impl FnOnce(Slice) -> Bytes,
-    ) -> Result<Option<Record>, StorageError> {
-        if !key_fits(key) {
-            tracing::error!(bytes = key.key().len(), "refused a key that is too long to store");
-            return Err(StorageError::Failed);
-        }
-        let decode = |stored| match stored {
-            StoredValue::Full(encoded) => decode_or_log(key, disk_key, &take(encoded)),
-            StoredValue::Chain(chain) => chain.decode().map_err(|damage| log_damage(key, &damage)),
-        };
-        let stored = self.db.stored_value(Keyspace::Records, disk_key);
-        stored.map_err(|error| self.read_failed(&error))?.map(decode).transpose()
-    }
-
     /// Commits `changes` atomically. They are visible on return, and durable after the next
     /// [`sync`](Self::sync).
     pub fn commit(&self, changes: &RecordChanges) -> Result<(), EngineError> {
@@ -462,6 +423,7 @@ impl Engine {
         self.faults.commit()?;
         self.db.commit(batch)?;
         self.db.note_freed(changes.values().map(RecordChange::freed_bytes).sum());
+        self.db.note_replaced(changes.values().map(RecordChange::replaced_bytes).sum());
         self.recent.note_commit(changes.values());
         self.commits.store(commits, Ordering::SeqCst);
         if let Some(trees) = self.trees.get() {

@@ -53,7 +53,7 @@ impl OpenError {
             Self::Engine { path, source } => match &**source {
                 // The journal is opened after the tables, so the node has permission to use the directory,
                 // and the disk must be at fault.
-                EngineError::NoRoom | EngineError::Journal(_) => true,
+                EngineError::NoRoom | EngineError::Journal(_) | EngineError::Closing => true,
                 EngineError::Io(source) => is_disk_error(path, source),
                 EngineError::Damaged(_) | EngineError::Displaced(_) => false,
             },

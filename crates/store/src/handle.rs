@@ -17,14 +17,18 @@ use crate::engine::{Engine, TreeBuilder};
 use crate::error::CloseError;
 use crate::inspector::Inspector;
 use crate::open::OpenedStore;
-use crate::reader;
+use crate::queue::Queue;
+use crate::reader::Task;
 use crate::scrub::{self};
-use crate::worker::{Job, Worker, WorkerState};
+use crate::worker::{Job, Worker, WorkerState, fail_on_panic};
 
 pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;
 
-/// A running store. Each of its queues has a worker on its own thread, unless the caller drives the workers
-/// itself.
+/// The most reads in flight. SSDs and network disks need dozens to reach their full speed.
+const READERS: usize = 64;
+const LISTERS: usize = 8;
+
+/// A running store. Each of its queues has its own threads, unless the caller drives the workers itself.
 ///
 /// [`close`](Self::close) stops the store cleanly. Dropping the handle instead rejects all queued requests
 /// and waits for the threads, but leaves no clean-stop marker, so the next start is treated as following a
@@ -45,13 +49,21 @@ pub struct StoreHandle {
 
 struct Queues {
     updates: Sender<Vec<QueuedUpdate>>,
-    reads: Sender<StorageRequest>,
+    reads: Arc<Queue<Task>>,
     /// Background work (scans and Merkle trees), which can be slow and must not delay reads.
-    scans: Sender<StorageRequest>,
-    /// Listings can also be slow, but clients are waiting for them.
-    listings: Sender<StorageRequest>,
-    /// Each save of the cluster state waits for the disk.
-    saves: Sender<StorageRequest>,
+    scans: Arc<Queue<Task>>,
+    /// Listings and the checks before reaping can also be slow, but others are waiting for them.
+    listings: Arc<Queue<Task>>,
+    /// Each save of the cluster state waits for the disk. One thread keeps them in order.
+    saves: Arc<Queue<Task>>,
+}
+
+impl Drop for Queues {
+    fn drop(&mut self) {
+        for queue in [&self.reads, &self.scans, &self.listings, &self.saves] {
+            queue.close();
+        }
+    }
 }
 
 impl OpenedStore {
@@ -71,9 +83,9 @@ impl OpenedStore {
         let boot = handle.boot;
         let completions = Arc::clone(&handle.completions);
         engine.scrub.expect_thread();
-        let scrub = move || scrub::run(&engine, &boot, &completions);
+        let scrub = move || fail_on_panic(&engine, &completions, || scrub::run(&engine, &boot, &completions));
         handle.threads.push(thread::Builder::new().name("store-scrub".into()).spawn(scrub)?);
-        for state in states {
+        for state in states.into_iter().flatten() {
             let thread = thread::Builder::new().name(state.name.into()).spawn(move || state.run())?;
             // The handle is created first, so that if a thread fails to start, dropping the handle stops the
             // earlier ones.
@@ -92,7 +104,8 @@ impl OpenedStore {
         wake: impl Fn() + Send + Sync + 'static,
     ) -> (StoreHandle, Vec<Worker>) {
         let (mut handle, states) = StoreHandle::create(self, partitions, Arc::new(completions));
-        let workers: Vec<Worker> = states.into_iter().map(Worker::new).collect();
+        let workers: Vec<Worker> =
+            states.into_iter().filter_map(|mut pool| pool.pop()).map(Worker::new).collect();
         handle.stepped.clone_from(&workers);
         handle.wake = Some(Box::new(wake));
         (handle, workers)
@@ -100,34 +113,40 @@ impl OpenedStore {
 }
 
 impl StoreHandle {
-    /// Creates the handle and the states of its workers, which are not running yet.
-    fn create(opened: OpenedStore, partitions: u32, completions: Completions) -> (Self, [WorkerState; 5]) {
+    /// Creates the handle and the workers of each queue, which are not running yet.
+    fn create(
+        opened: OpenedStore,
+        partitions: u32,
+        completions: Completions,
+    ) -> (Self, [Vec<WorkerState>; 5]) {
         let OpenedStore { engine, boot, .. } = opened;
         engine.create_trees(partitions);
+        engine.db.resume_merges();
         let found = engine.commits();
         let durable = engine.durable_commits();
         let at_start = [found, durable].map(|commits| StorageCompletion::Holds { commits });
         let damage = Gaps::read(engine.path()).map(|gaps| report_gaps(&gaps, partitions));
         completions(at_start.into_iter().take(if found == durable { 1 } else { 2 }).chain(damage).collect());
         let (updates, to_apply) = mpsc::channel();
-        let (reads, to_read) = mpsc::channel();
-        let (scans, to_scan) = mpsc::channel();
-        let (listings, to_list) = mpsc::channel();
-        let (saves, to_save) = mpsc::channel();
+        let reads = Arc::clone(&engine.reads);
+        let [scans, listings, saves]: [Arc<Queue<Task>>; 3] = Default::default();
         let committer = Committer::new(Arc::clone(&engine), Arc::clone(&completions));
         let cancellations = Arc::clone(&committer.cancellations);
+        let worker = |name, job| WorkerState {
+            name,
+            engine: Arc::clone(&engine),
+            completions: Arc::clone(&completions),
+            job,
+        };
+        let pool =
+            |name, queue, threads| (0..threads).map(|_| worker(name, Job::Read(Arc::clone(queue)))).collect();
         let states = [
-            ("store-commit", Job::Commit(committer, to_apply)),
-            ("store-read", Job::Read(to_read)),
-            ("store-scan", Job::Scan(TreeBuilder::default(), to_scan)),
-            ("store-list", Job::Read(to_list)),
-            ("store-keep", Job::Read(to_save)),
-        ]
-        .map(|(name, job)| {
-            let engine = Arc::clone(&engine);
-            let completions = Arc::clone(&completions);
-            WorkerState { name, engine, completions, job }
-        });
+            vec![worker("store-commit", Job::Commit(Box::new(committer), to_apply))],
+            pool("store-read", &reads, READERS),
+            vec![worker("store-scan", Job::Scan(TreeBuilder::default(), Arc::clone(&scans)))],
+            pool("store-list", &listings, LISTERS),
+            pool("store-keep", &saves, 1),
+        ];
         let queues = Some(Queues { updates, reads, scans, listings, saves });
         let threads = Vec::new();
         let stepped = Vec::new();
@@ -138,7 +157,7 @@ impl StoreHandle {
     /// submitted.
     pub fn read_cached(&self, StorageRequest { ticket, op }: &StorageRequest) -> Option<StorageCompletion> {
         let StorageOp::Read { key } = op else { return None };
-        Some(StorageCompletion::Read { ticket: *ticket, result: Ok(self.engine.recent(key)?.siblings) })
+        Some(StorageCompletion::Read { ticket: *ticket, result: Ok(self.engine.read_from_memory(key)?) })
     }
 
     /// Queues a request without blocking. The core limits the number of queued requests.
@@ -153,31 +172,32 @@ impl StoreHandle {
         let Some(queues) = &self.queues else { return };
         let requests = requests.into_iter();
         let mut updates = Vec::with_capacity(requests.size_hint().0);
-        let mut failed = Vec::new();
+        let mut reads = Vec::new();
         for StorageRequest { ticket, op } in requests {
             let queue = match op {
                 StorageOp::Apply { key, update } => {
                     updates.push(QueuedUpdate { ticket, key, update });
                     continue;
                 }
-                StorageOp::Read { .. } => &queues.reads,
-                StorageOp::Scan { .. } => &queues.listings,
+                StorageOp::Read { .. } => {
+                    reads.push(Task::Request(StorageRequest { ticket, op }));
+                    continue;
+                }
+                StorageOp::Scan { .. } | StorageOp::Names { .. } => &queues.listings,
                 StorageOp::SaveCluster { .. } => &queues.saves,
                 _ => &queues.scans,
             };
-            // A worker only drops its queue if it panics, which fences the engine, so the request fails.
-            if let Err(SendError(request)) = queue.send(StorageRequest { ticket, op }) {
-                failed.push(reader::execute(&self.engine, request));
-            }
+            queue.push_all([Task::Request(StorageRequest { ticket, op })]);
         }
+        queues.reads.push_all(reads);
+        // The committer only drops its queue if it panics.
         if !updates.is_empty()
             && let Err(SendError(updates)) = queues.updates.send(updates)
         {
             let tickets = updates.iter().map(|update| update.ticket);
-            failed.extend(tickets.filter(|ticket| self.cancellations.take(*ticket)).map(failed_update));
-        }
-        if !failed.is_empty() {
-            (self.completions)(failed);
+            (self.completions)(
+                tickets.filter(|ticket| self.cancellations.take(*ticket)).map(failed_update).collect(),
+            );
         }
         if let Some(wake) = &self.wake {
             wake();
@@ -226,6 +246,7 @@ impl StoreHandle {
     fn join(&mut self) -> Result<(), CloseError> {
         self.queues = None;
         self.engine.scrub.close();
+        self.engine.db.stop_background_work();
         self.stepped.iter().for_each(Worker::finish);
         if let Some(wake) = &self.wake {
             wake();

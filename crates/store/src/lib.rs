@@ -21,9 +21,10 @@
 //!
 //! 1. *Order*: A single committer thread applies updates in submission order. It commits a batch, making it
 //!    visible to readers, before it delivers the completions.
-//! 2. *One completion*: Each request goes through one queue to one thread, which completes it. The exceptions
-//!    complete on the caller's thread: [reads of cached records](StoreHandle::read_cached),
-//!    [cancelled](StoreHandle::cancel) updates, and requests whose worker has died.
+//! 2. *One completion*: Each request goes through one queue to one of its threads, which completes it, so
+//!    reads complete in any order. The exceptions complete on the caller's thread:
+//!    [reads from memory](StoreHandle::read_cached), [cancelled](StoreHandle::cancel) updates, and updates
+//!    after the committer has died.
 //! 3. *Synced*: The committer syncs once per batch, after committing it and before starting the next.
 //!    `Synced` carries the batch's last ticket, and is only sent if the journal is still at its path.
 //! 4. *Fence*: After a failed sync or commit, the store rejects all requests until the directory is reopened.
@@ -47,6 +48,8 @@ mod inspector;
 mod lock;
 mod open;
 mod permissions;
+mod queue;
+mod read_ahead;
 mod read_back;
 mod reader;
 mod rebuild;

@@ -1,30 +1,25 @@
 //! Execution of all requests other than updates. Each request sees all earlier commits. The committer
 //! completes an update only after committing it, so a read submitted after that completion sees the update.
 
-use std::sync::mpsc::Receiver;
-
+use cartwheel_core::Key;
 use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest};
 
 use crate::engine::Engine;
 use crate::handle::{Completions, failed_update};
+use crate::read_ahead::Claim;
 
-/// The most completions to deliver together. It is small, so that a cached read does not wait for many disk
-/// reads.
-const COMPLETIONS_MAX: usize = 16;
+pub enum Task {
+    Request(StorageRequest),
+    /// Loads a record into the caches, for a [`ReadAhead`](crate::read_ahead::ReadAhead).
+    Load(Key, Claim),
+}
 
-/// Executes `first` and the requests queued after it, up to a limit, and delivers their completions.
-pub fn execute_batch(
-    engine: &Engine,
-    completions: &Completions,
-    first: StorageRequest,
-    queue: &Receiver<StorageRequest>,
-) {
-    let mut done = vec![execute(engine, first)];
-    while done.len() < COMPLETIONS_MAX
-        && let Ok(next) = queue.try_recv()
-    {
-        done.push(execute(engine, next));
-    }
+/// Runs a task, and delivers its completion at once, because the next task may wait for the disk.
+pub fn run(engine: &Engine, completions: &Completions, task: Task) {
+    let mut done = match task {
+        Task::Request(request) => vec![execute(engine, request)],
+        Task::Load(key, claim) => return *claim.get_or_init(|| drop(engine.read(&key))),
+    };
     if engine.is_damaged() && engine.is_fenced() {
         // The next start repairs the store.
         done.push(StorageCompletion::SyncFailed);
@@ -33,7 +28,7 @@ pub fn execute_batch(
 }
 
 /// Executes one request, which fails if the engine is fenced.
-pub fn execute(engine: &Engine, StorageRequest { ticket, op }: StorageRequest) -> StorageCompletion {
+fn execute(engine: &Engine, StorageRequest { ticket, op }: StorageRequest) -> StorageCompletion {
     match op {
         StorageOp::Read { key } => {
             let result = engine.read(&key).map(|record| record.unwrap_or_default().siblings);

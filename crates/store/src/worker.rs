@@ -8,21 +8,23 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};
 
-use cartwheel_core::internal::{StorageCompletion, StorageRequest};
+use cartwheel_core::internal::StorageCompletion;
 
 use crate::committer::{Committer, QueuedUpdate};
 use crate::engine::{Engine, TreeBuilder};
 use crate::handle::Completions;
+use crate::queue::Queue;
 use crate::reader;
+use crate::reader::Task;
 use crate::sync::lock;
 
 const TREE_RECORDS_PER_STEP: usize = 1_024;
 
 pub enum Job {
-    Commit(Committer, Receiver<Vec<QueuedUpdate>>),
-    Read(Receiver<StorageRequest>),
+    Commit(Box<Committer>, Receiver<Vec<QueuedUpdate>>),
+    Read(Arc<Queue<Task>>),
     /// Executes background requests, and builds the Merkle trees that some of them need.
-    Scan(TreeBuilder, Receiver<StorageRequest>),
+    Scan(TreeBuilder, Arc<Queue<Task>>),
 }
 
 #[derive(Clone, Copy)]
@@ -41,22 +43,19 @@ pub struct WorkerState {
 impl WorkerState {
     /// Executes the queued requests, and waits for more, until the queue is closed.
     pub fn run(mut self) {
-        let work = AssertUnwindSafe(|| while self.step(IdlePolicy::Wait) != Step::Ended {});
-        if let Err(panic) = catch_unwind(work) {
-            // A panic is a bug, and leaves requests without a completion, so the other threads must stop too
-            // and the core must be told.
-            self.engine.fence();
-            (self.completions)(vec![StorageCompletion::SyncFailed]);
-            resume_unwind(panic);
-        }
+        let engine = Arc::clone(&self.engine);
+        let completions = Arc::clone(&self.completions);
+        fail_on_panic(&engine, &completions, || while self.step(IdlePolicy::Wait) != Step::Ended {});
     }
 
     fn step(&mut self, when_idle: IdlePolicy) -> Step {
         let Self { engine, completions, job, .. } = self;
-        let read = |requests: &Receiver<_>, when_idle| {
-            Step::run(requests, when_idle, |first| {
-                reader::execute_batch(engine, completions, first, requests);
-            })
+        let read = |tasks: &Queue<Task>, when_idle| {
+            let next = match when_idle {
+                IdlePolicy::Wait => tasks.pop().ok_or(TryRecvError::Disconnected),
+                IdlePolicy::Return => tasks.try_pop(),
+            };
+            Step::run(next, |task| reader::run(engine, completions, task))
         };
         match job {
             Job::Commit(committer, updates) => {
@@ -67,7 +66,11 @@ impl WorkerState {
                     committer.commit(Vec::new(), updates);
                     return Step::Done;
                 }
-                Step::run(updates, when_idle, |received| committer.commit(received, updates))
+                let next = match when_idle {
+                    IdlePolicy::Wait => updates.recv().map_err(|_| TryRecvError::Disconnected),
+                    IdlePolicy::Return => updates.try_recv(),
+                };
+                Step::run(next, |received| committer.commit(received, updates))
             }
             Job::Read(requests) => read(requests, when_idle),
             Job::Scan(builder, requests) => {
@@ -79,6 +82,15 @@ impl WorkerState {
                 }
             }
         }
+    }
+}
+
+/// Runs a thread's `work`. A panic leaves requests without a completion, so it fails the whole store.
+pub fn fail_on_panic(engine: &Engine, completions: &Completions, work: impl FnOnce()) {
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(work)) {
+        engine.fence();
+        completions(vec![StorageCompletion::SyncFailed]);
+        resume_unwind(panic);
     }
 }
 
@@ -104,11 +116,7 @@ pub enum Step {
 }
 
 impl Step {
-    fn run<T>(queue: &Receiver<T>, when_idle: IdlePolicy, work: impl FnOnce(T)) -> Self {
-        let next = match when_idle {
-            IdlePolicy::Wait => queue.recv().map_err(|_| TryRecvError::Disconnected),
-            IdlePolicy::Return => queue.try_recv(),
-        };
+    fn run<T>(next: Result<T, TryRecvError>, work: impl FnOnce(T)) -> Self {
         match next {
             Ok(first) => {
                 work(first);
@@ -130,7 +138,7 @@ impl Worker {
         Self(Arc::new(Mutex::new(Some(state))))
     }
 
-    /// Executes one step of the queued work: a commit, the sync after a commit, or a few reads.
+    /// Executes one step of the queued work: a commit, the sync after a commit, or a read.
     #[must_use]
     pub fn step(&self) -> Step {
         lock(&self.0).as_mut().map_or(Step::Ended, |state| state.step(IdlePolicy::Return))

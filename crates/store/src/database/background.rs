@@ -12,6 +12,7 @@ mod merges;
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -65,7 +66,7 @@ impl Limits {
         }
     }
 
-    /// Returns the size limit of the top level, which is about what one merge of flushes adds to it.
+    /// Returns the size that any level may reach, which is about what one merge of flushes adds.
     pub fn top_level_bytes(&self) -> u64 {
         u64::from(self.merged_flushes) * self.memory_bytes.max(self.table_bytes)
     }
@@ -167,7 +168,7 @@ impl BackgroundThreads {
         ];
         for (name, job) in jobs {
             let shared = Arc::clone(shared);
-            upkeep.threads.push(thread::Builder::new().name(name.into()).spawn(move || job(&shared))?);
+            upkeep.threads.push(thread::Builder::new().name(name.into()).spawn(move || shared.run_job(job))?);
         }
         Ok(upkeep)
     }
@@ -175,16 +176,37 @@ impl BackgroundThreads {
 
 impl Drop for BackgroundThreads {
     fn drop(&mut self) {
-        self.shared.tasks.change(|state| state.is_closing = true);
-        for thread in self.threads.drain(..) {
-            if thread.join().is_err() {
-                tracing::error!("a storage engine thread panicked");
-            }
-        }
+        self.shared.begin_closing();
+        self.threads.drain(..).for_each(|thread| drop(thread.join()));
+    }
+}
+
+impl super::Database {
+    /// Runs the merges that an earlier process has left.
+    pub fn resume_merges(&self) {
+        self.shared.tasks.change(|state| state.merges_are_due = true);
+    }
+
+    /// Abandons flushes and merges for good. The journal and the old tables still have all their data.
+    pub fn stop_background_work(&self) {
+        self.shared.begin_closing();
     }
 }
 
 impl DatabaseState {
+    fn begin_closing(&self) {
+        self.tasks.change(|state| state.is_closing = true);
+        self.slack.set_closing(true);
+    }
+
+    /// Runs a thread's `job`. After a panic, the next sync fails instead of waiting for this thread.
+    fn run_job(&self, job: fn(&Self)) {
+        if catch_unwind(AssertUnwindSafe(|| job(self))).is_err() {
+            tracing::error!("a storage engine thread panicked");
+            self.tasks.change(|state| state.has_failed = true);
+        }
+    }
+
     pub fn limits(&self) -> Limits {
         let limits = Limits::of_disk(self.disk_space.disk_bytes());
         let memory_max = self.memory_max.load(Ordering::Relaxed);
@@ -226,12 +248,9 @@ impl DatabaseState {
     /// Returns whether flushes and merges are far enough ahead of the writer that pausing them cannot stall
     /// it.
     fn has_slack(&self) -> bool {
-        let (frozen, is_closing) = {
-            let state = lock(&self.tasks.state);
-            (state.frozen.len(), state.is_closing)
-        };
+        let frozen = lock(&self.tasks.state).frozen.len();
         let active_bytes = self.active().read().bytes as u64;
-        !(is_closing || self.limits().is_backlog(frozen, active_bytes, self.runs()) || self.is_room_scarce())
+        !(self.limits().is_backlog(frozen, active_bytes, self.runs()) || self.is_room_scarce())
     }
 
     /// Returns whether there is no memory left for another batch, because the active generation cannot be
@@ -452,7 +471,10 @@ impl DatabaseState {
     /// once.
     fn is_permanent<T>(&self, done: &Result<T, EngineError>, lacks_room: &mut bool, what: &str) -> bool {
         let did_lack_room = std::mem::replace(lacks_room, matches!(done, Err(EngineError::NoRoom)));
-        let Err(error) = done else { return false };
+        let error = match done {
+            Ok(_) | Err(EngineError::Closing) => return false,
+            Err(error) => error,
+        };
         if !*lacks_room {
             tracing::error!(%error, "{what}");
         } else if !did_lack_room {

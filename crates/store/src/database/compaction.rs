@@ -26,6 +26,35 @@ const SCARCE_SHARE: u64 = 8;
 /// The shortest time between the starts of two compactions that nobody has asked for.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 
+/// A store is at rest if it has written less than this for [`QUIET`].
+const TRICKLE_BYTES: u64 = 1 << 20;
+
+/// A store at rest is compacted if that may free `1/n` of it.
+const RESTING_SHARE: u64 = 12;
+
+/// Detects when writes have almost stopped.
+pub struct Activity {
+    /// When the bytes written last grew by more than a trickle, and their number then.
+    last_growth: (Instant, u64),
+    is_at_rest: bool,
+}
+
+impl Activity {
+    pub fn new(now: Instant) -> Self {
+        Self { last_growth: (now, 0), is_at_rest: false }
+    }
+
+    /// Returns `true` once for each rest.
+    pub fn has_come_to_rest(&mut self, now: Instant, written_bytes: u64) -> bool {
+        let (since, bytes) = self.last_growth;
+        if written_bytes >= bytes + TRICKLE_BYTES {
+            *self = Self { last_growth: (now, written_bytes), is_at_rest: false };
+            return false;
+        }
+        now - since >= QUIET && !std::mem::replace(&mut self.is_at_rest, true)
+    }
+}
+
 /// Decides when a compaction is due.
 #[derive(Default)]
 pub struct Schedule {
@@ -77,10 +106,30 @@ impl DatabaseState {
             + self.trees.iter().map(Tree::upper_bytes).sum::<u64>()
     }
 
+    fn journal_bytes(&self) -> u64 {
+        size_of_files(&self.path).saturating_sub(self.removals.header().file_bytes)
+    }
+
+    /// Frees what the journal and unmerged writes hold, which only further writes would free otherwise.
+    pub fn reclaim_at_rest(&self) {
+        let worthwhile = FREED_BYTES_MIN.max(self.store_bytes() / RESTING_SHARE);
+        if self.journal_bytes() >= FREED_BYTES_MIN.max(worthwhile / 4)
+            && let Err(error) = self.empty_journal()
+        {
+            tracing::debug!(%error, "the journal stays");
+        }
+        // Merges may have dropped most replaced records. One that is hidden by less than an eighth of its size
+        // counts as freed.
+        let hidden_max = 8 * self.trees.iter().map(Tree::upper_bytes).sum::<u64>();
+        let replaced = self.replaced_bytes.load(Ordering::Relaxed).min(hidden_max);
+        if replaced + self.removals.freed_bytes.load(Ordering::Relaxed) >= worthwhile {
+            self.request_compaction();
+        }
+    }
+
     /// Returns whether a compaction is worthwhile on a full disk.
     pub fn may_free_some_space(&self) -> bool {
-        let journal_bytes = size_of_files(&self.path).saturating_sub(self.removals.header().file_bytes);
-        self.garbage_bytes_max() + journal_bytes >= self.limits().table_bytes
+        self.garbage_bytes_max() + self.journal_bytes() >= self.limits().table_bytes
     }
 
     /// Returns whether a compaction is worthwhile on a disk that will soon be full.
@@ -92,6 +141,7 @@ impl DatabaseState {
     /// this.
     pub fn compact(&self) -> Result<(), EngineError> {
         let freed = self.removals.freed_bytes.load(Ordering::Relaxed);
+        let replaced = self.replaced_bytes.load(Ordering::Relaxed);
         let before = self.store_bytes();
         // A part that lacks space may find it in the next attempt, if the others go ahead.
         let mut result = self.empty_journal();
@@ -101,10 +151,9 @@ impl DatabaseState {
                 compacted => compacted?,
             }
         }
-        if self.is_closing() {
-            return Ok(());
-        }
+        self.slack.check_not_closing()?;
         result?;
+        self.replaced_bytes.fetch_sub(replaced, Ordering::Relaxed);
         self.removals.freed_bytes.fetch_sub(freed, Ordering::Relaxed);
         tracing::info!(before, now = self.store_bytes(), "compacted the store");
         self.prune_removals()
@@ -114,7 +163,7 @@ impl DatabaseState {
     fn compact_tree(&self, tree: &Tree) -> Result<(), EngineError> {
         let first_new_table = tree.next_table_number();
         let flushed = tree.last_sequence().unwrap_or(0);
-        while !self.is_closing() {
+        loop {
             let top_bytes = self.limits().top_level_bytes();
             let Some(merge) = tree.runs().merge_of_flushes(flushed, top_bytes) else { break };
             self.merge_step(tree, merge)?;
@@ -126,7 +175,7 @@ impl DatabaseState {
         // of a key. That frees little, so a full disk only divides the tables that are too large for it, such
         // as those from a larger disk.
         let oversized_bytes = STEP_TABLES_MAX / 2 * self.limits().table_bytes;
-        while !self.is_closing() {
+        loop {
             let bytes_min = if self.is_room_scarce() { oversized_bytes } else { 0 };
             let Some(merge) = tree.runs().rewrite_before(first_new_table, bytes_min) else { break };
             self.merge_between_others(tree, merge)?;
@@ -157,6 +206,7 @@ impl DatabaseState {
         };
         // Batches up to this one have left the journal. The tables are read afterwards, so they contain all
         // of them.
+        // A stop must not wait for a read of each key.
         let retired = self.retired.load(Ordering::SeqCst);
         let has_earlier_value = self.trees[Keyspace::Records as usize].earlier_values();
         let is_needed =
@@ -190,5 +240,18 @@ mod tests {
         assert_eq!(due_at(|second| (1 << 28) + second), Some(60), "deletes continue");
         assert_eq!(due_at(|_| 1 << 25), Some(24 * 3_600));
         assert_eq!(due_at(|_| 1 << 20), None);
+    }
+
+    #[test]
+    fn a_trickle_of_writes_counts_as_rest() {
+        let rests = |written: fn(u64) -> u64| {
+            let start = Instant::now();
+            let mut activity = Activity::new(start);
+            Vec::from_iter((0..100).filter(|second| {
+                activity.has_come_to_rest(start + Duration::from_secs(*second), written(*second))
+            }))
+        };
+        assert_eq!(rests(|second| second << 20), [0_u64; 0]);
+        assert_eq!(rests(|second| (second.min(30) << 20) + (second << 10)), [40]);
     }
 }

@@ -11,6 +11,8 @@ pub enum EngineError {
     /// The disk is full, and the operation had no effect.
     #[error("no room on the disk")]
     NoRoom,
+    #[error("the store is closing")]
+    Closing,
     #[error(transparent)]
     Io(io::Error),
     #[error("{0}")]
@@ -32,7 +34,7 @@ impl EngineError {
         match self {
             Self::Damaged(_) => true,
             Self::Io(error) => Self::is_io_damage(error),
-            Self::NoRoom | Self::Journal(_) | Self::Displaced(_) => false,
+            Self::Closing | Self::NoRoom | Self::Journal(_) | Self::Displaced(_) => false,
         }
     }
 

@@ -12,8 +12,13 @@ use super::token_of;
 const WORDS: usize = (4 << 20) / size_of::<u64>();
 const PAGE_WORDS: usize = 512;
 
+/// The size from which a record is large.
+const LARGE_BYTES: usize = 512 << 10;
+
 pub struct TokenFilter {
     words: Box<[AtomicU64]>,
+    /// A second filter, for the keys that have had a large record.
+    large: Box<[AtomicU64]>,
     is_complete: AtomicBool,
 }
 
@@ -24,14 +29,21 @@ impl Default for TokenFilter {
         for _ in 0..WORDS / PAGE_WORDS {
             pages.push(const { [const { AtomicU64::new(0) }; PAGE_WORDS] });
         }
-        Self { words: pages.into_flattened().into(), is_complete: AtomicBool::new(false) }
+        let large = (0..WORDS / 32).map(|_| AtomicU64::new(0)).collect();
+        Self { words: pages.into_flattened().into(), large, is_complete: AtomicBool::new(false) }
     }
 }
 
 impl TokenFilter {
-    pub fn add(&self, key: &[u8]) {
-        let (word, bits) = self.place(key);
-        word.fetch_or(bits, Ordering::Relaxed);
+    pub fn add(&self, key: &[u8], record_bytes: usize) {
+        insert(&self.words, key);
+        if record_bytes >= LARGE_BYTES {
+            insert(&self.large, key);
+        }
+    }
+
+    pub fn may_be_large(&self, key: &[u8]) -> bool {
+        contains(&self.large, key)
     }
 
     /// Enables the filter. The caller must have added the key of every record that existed when the database
@@ -41,16 +53,25 @@ impl TokenFilter {
     }
 
     pub fn excludes(&self, key: &[u8]) -> bool {
-        let (word, bits) = self.place(key);
-        self.is_complete.load(Ordering::Acquire) && word.load(Ordering::Relaxed) & bits != bits
+        self.is_complete.load(Ordering::Acquire) && !contains(&self.words, key)
     }
+}
 
-    /// Returns the word and the two bits for a key. They come from the low bits of its token, because the
-    /// high bits determine the partition.
-    fn place(&self, key: &[u8]) -> (&AtomicU64, u64) {
-        let token = token_of(key);
-        (&self.words[(token >> 12) as usize % WORDS], 1 << (token % 64) | 1 << ((token >> 6) % 64))
-    }
+fn insert(words: &[AtomicU64], key: &[u8]) {
+    let (word, bits) = place(words, key);
+    word.fetch_or(bits, Ordering::Relaxed);
+}
+
+fn contains(words: &[AtomicU64], key: &[u8]) -> bool {
+    let (word, bits) = place(words, key);
+    word.load(Ordering::Relaxed) & bits == bits
+}
+
+/// Returns the word and the two bits for a key. They come from the low bits of its token, because the
+/// high bits determine the partition.
+fn place<'a>(words: &'a [AtomicU64], key: &[u8]) -> (&'a AtomicU64, u64) {
+    let token = token_of(key);
+    (&words[(token >> 12) as usize % words.len()], 1 << (token % 64) | 1 << ((token >> 6) % 64))
 }
 
 #[cfg(test)]
@@ -64,7 +85,7 @@ mod tests {
         let filter = TokenFilter::default();
         let key = |n: u32| xxh3_64(&n.to_be_bytes()).to_be_bytes();
         let excluded = |keys: std::ops::Range<u32>| keys.filter(|n| filter.excludes(&key(*n))).count();
-        (0..100_000).for_each(|n| filter.add(&key(n)));
+        (0..100_000).for_each(|n| filter.add(&key(n), 0));
         assert_eq!(excluded(0..200_000), 0);
         filter.complete();
         assert_eq!(excluded(0..100_000), 0);

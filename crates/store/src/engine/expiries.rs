@@ -10,10 +10,11 @@ use cartwheel_core::Key;
 use cartwheel_core::internal::Record;
 use cartwheel_core::storage::{Page, StorageError};
 use cartwheel_core::time::WallTime;
-use cartwheel_wire::encode_key;
+use cartwheel_wire::{decode_key, encode_key};
 
 use super::{Engine, decode_key_or_log, decode_stored};
 use crate::database::{BatchWriter, EngineError, Keyspace, end_of_prefix};
+use crate::read_ahead::read_ahead;
 
 /// No listing entry starts like this, because zeros in names are escaped.
 pub const PREFIX: &[u8] = &[0, 0];
@@ -52,6 +53,8 @@ impl Engine {
                 .sweep(Keyspace::Index, (Bound::Included(position(first)), end_of_prefix(&position(last))))
                 .1
         });
+        let entries =
+            read_ahead(self, entries, |entry| decode_key(record_of_entry(&entry.as_ref().ok()?.0)?).ok());
         let records = entries.map(|entry| {
             let (entry, _) = entry.map_err(|error| self.read_failed(&error))?;
             let Some(key) = record_of_entry(&entry).and_then(decode_key_or_log) else { return Ok(None) };

@@ -27,6 +27,9 @@ const DATA_TYPE_FACTOR: u64 = 8;
 /// Written records with larger values are not copied into the cache. They are cached on their next read.
 const COPIED_BYTES_MAX: u64 = 16 << 10;
 
+/// Enough that the commits during one read from a slow disk change only a few stripes.
+const STRIPES: usize = 4_096;
+
 pub struct RecentRecords(Mutex<State>);
 
 struct State {
@@ -34,6 +37,12 @@ struct State {
     large_records: LargeCache<Key, Record>,
     /// The number of commits that the cache has processed.
     commits: u64,
+    /// For each stripe of keys, the value of `commits` after its last change.
+    changed_at: Vec<u64>,
+}
+
+fn stripe(key: &Key) -> usize {
+    key.token().0 as usize % STRIPES
 }
 
 #[derive(Clone)]
@@ -57,7 +66,12 @@ impl Weighter<Key, Record> for Weight {
 impl Default for RecentRecords {
     fn default() -> Self {
         let records = Cache::with_weighter(usize::try_from(BYTES_MAX >> 11).unwrap_or(0), BYTES_MAX, Weight);
-        Self(Mutex::new(State { records, large_records: LargeCache::new(LARGE_BYTES_MAX), commits: 0 }))
+        Self(Mutex::new(State {
+            records,
+            large_records: LargeCache::new(LARGE_BYTES_MAX),
+            commits: 0,
+            changed_at: vec![0; STRIPES],
+        }))
     }
 }
 
@@ -76,7 +90,7 @@ impl RecentRecords {
     /// Caches a record that was read after `moment`, unless a commit since then may have changed it.
     pub fn note_read(&self, moment: u64, key: &Key, record: &Record) {
         let mut state = lock(&self.0);
-        let evicted = (state.commits == moment).then(|| state.insert(key, record.clone()));
+        let evicted = (state.changed_at[stripe(key)] <= moment).then(|| state.insert(key, record.clone()));
         // A large value takes milliseconds to free.
         drop(state);
         drop(evicted);
@@ -90,6 +104,7 @@ impl RecentRecords {
         state.commits += 1;
         let mut evicted = Vec::new();
         for RecordChange { key, now, encoded, .. } in changes.filter(|change| change.before.is_some()) {
+            state.changed_at[stripe(key)] = state.commits;
             match now.as_ref().zip(encoded.as_ref()).and_then(|(now, encoded)| copy_record(now, encoded)) {
                 Some(record) => evicted.extend(state.insert(key, record)),
                 None => {
@@ -104,6 +119,7 @@ impl RecentRecords {
     pub fn clear(&self) {
         let mut state = lock(&self.0);
         state.commits += 1;
+        state.changed_at = vec![state.commits; STRIPES];
         state.records.clear();
         state.large_records = LargeCache::new(LARGE_BYTES_MAX);
     }

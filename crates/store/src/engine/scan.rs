@@ -10,11 +10,13 @@ use cartwheel_core::internal::Record;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageError};
 use cartwheel_core::version::{Digest, Siblings};
+use cartwheel_wire::decode_key;
 use cartwheel_wire::encode_key;
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range};
 use crate::database::{KeyRange, Keyspace, Writes, end_of_prefix, token_of};
+use crate::read_ahead::read_ahead;
 use crate::yielding::yielding;
 
 /// A page is full once its values reach this size.
@@ -94,6 +96,8 @@ impl Engine {
         let (snapshot, entries) = self.db.sweep(Keyspace::Hints, (from, end_of_prefix(&prefix)));
         let mut hints = Vec::new();
         let mut bytes = 0;
+        let entries =
+            read_ahead(self, entries, |entry| decode_key(entry.as_ref().ok()?.0.strip_prefix(&prefix)?).ok());
         for entry in yielding(entries) {
             let (hint, _) = entry.map_err(|error| self.read_failed(&error))?;
             let has_room = hints.len() < limit as usize && bytes < HINT_PAGE_BYTES_MAX;
@@ -127,6 +131,7 @@ impl Engine {
         self.check_not_fenced()?;
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(encode_key(key).to_vec()));
         let (snapshot, entries) = self.db.sweep(Keyspace::Tombstones, (from, Bound::Unbounded));
+        let entries = read_ahead(self, entries, |entry| decode_key(&entry.as_ref().ok()?.0).ok());
         let records = entries.map(|entry| {
             let (disk_key, _) = entry?;
             Ok(snapshot
@@ -167,6 +172,7 @@ impl Engine {
             digest: (!record.siblings.is_empty()).then(|| record.siblings.digest()),
             is_owed: !record.hints.is_empty(),
         };
+        let keys = read_ahead(self, keys.iter(), |key| Some(Key::clone(key)));
         let names = yielding(keys)
             .map(|key| Ok(name(self.read(key)?.unwrap_or_default())))
             .collect::<Result<_, _>>()?;

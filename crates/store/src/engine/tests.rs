@@ -8,6 +8,7 @@ use cartwheel_core::internal::{StorageCompletion, StorageOp, StorageRequest, Upd
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_wire::encode_key;
 use tempfile::TempDir;
 
 use super::*;

@@ -11,6 +11,9 @@ use crate::database::{Entries, Keyspace};
 use crate::trees::Trees;
 use crate::yielding::yielding;
 
+/// Keeps large records from delaying requests, or a stop.
+const STEP_BYTES_MAX: usize = 1 << 20;
+
 #[derive(Default)]
 pub struct TreeBuilder {
     /// The partition being built, and the records still to be read for it.
@@ -19,6 +22,7 @@ pub struct TreeBuilder {
     next: u32,
     /// Whether there is nothing to build until the next request.
     pub is_idle: bool,
+    step_bytes: usize,
     records: u64,
     took: Duration,
 }
@@ -29,7 +33,11 @@ impl TreeBuilder {
     pub fn step(&mut self, engine: &Engine, records_max: usize) -> Result<bool, StorageError> {
         let Some(trees) = engine.trees.get().filter(|_| !engine.is_fenced()) else { return Ok(false) };
         let began = Instant::now();
+        self.step_bytes = 0;
         for _ in yielding(0..records_max) {
+            if self.step_bytes >= STEP_BYTES_MAX {
+                break;
+            }
             if !self.advance(engine, trees)? {
                 self.report();
                 return Ok(false);
@@ -56,7 +64,8 @@ impl TreeBuilder {
         };
         let (disk_key, encoded) = entry.map_err(|error| engine.read_failed(&error))?;
         self.records += 1;
-        engine.db.token_filter.add(&disk_key);
+        engine.db.token_filter.add(&disk_key, encoded.len());
+        self.step_bytes += encoded.len();
         // A damaged record is skipped as if it did not exist, so that peers send their versions of it.
         let stored = decode_stored(&disk_key, encoded);
         if stored.is_none_or(|(key, record)| trees.add(&key, &record.siblings)) {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::internal::Node;
+use cartwheel_core::internal::StorageCompletion;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::Ticket;
@@ -58,6 +59,8 @@ pub(crate) struct Process {
     pub(super) read_took_ns: u64,
     /// The updates that the disk has yet to apply, in order.
     pub(super) queued_updates: VecDeque<Ticket>,
+    /// The results of reads in flight that looked at their record when they began.
+    pub(super) early_reads: Vec<(Ticket, StorageCompletion)>,
     /// When the disk will have applied all updates submitted so far.
     pub(super) disk_free_at: u64,
     /// The time of the earliest scheduled timer event since the last start.
@@ -102,6 +105,7 @@ impl Process {
             device: Device::default(),
             read_took_ns: 0,
             queued_updates: VecDeque::new(),
+            early_reads: Vec::new(),
             disk_free_at: 0,
             timer_at: None,
             timer_for: None,
@@ -146,6 +150,7 @@ impl Process {
         self.starts += 1;
         self.peer_clocks = PeerClocks::default();
         self.queued_updates.clear();
+        self.early_reads.clear();
         self.device = Device::default();
         self.disk_free_at = 0;
         self.timer_at = None;

@@ -37,11 +37,8 @@ impl Simulator<'_> {
             self.nodes[node].device.enqueue(request);
             return self.start_next_job(node);
         }
-        let took = latency_of(&self.scenario.disk, &request.op).sample(&mut storage_draws(
-            &mut self.agenda,
-            node,
-            &request.op,
-        ));
+        let mut draws = storage_draws(&mut self.agenda, node, &request.op);
+        let took = latency_of(&self.scenario.disk, &request.op).sample(&mut draws);
         let is_update = matches!(request.op, StorageOp::Apply { .. });
         let begins_ns = self.agenda.now().max(if is_update { self.nodes[node].disk_free_at } else { 0 });
         let took = self.disk_speeds.took_ns(node.number(), begins_ns, took);
@@ -49,6 +46,11 @@ impl Simulator<'_> {
         let process = &mut self.nodes[node];
         if let StorageOp::Read { .. } = request.op {
             process.read_took_ns = took;
+            // A real read can return what a later update, or a later read, has already overtaken.
+            if draws.below(2) == 0 {
+                let completion = process.disk.execute(request.ticket, request.op.clone(), false);
+                process.early_reads.push((request.ticket, completion));
+            }
         }
         let at = begins_ns + took;
         if is_update {
@@ -67,9 +69,11 @@ impl Simulator<'_> {
         if matches!(op, StorageOp::Apply { .. }) && process.take_update(ticket, 0).is_none() {
             return self.finish_job(node);
         }
+        let early = process.early_reads.extract_if(.., |(read, _)| *read == ticket).next();
         let rate = process.disk_errors.rate_of(&op);
         let fails = self.fails(node, rate, classify(&op).1);
         let completion = match op {
+            StorageOp::Read { .. } if !fails && let Some((_, completion)) = early => completion,
             StorageOp::Apply { key, update } if !fails => {
                 StorageCompletion::Applied { ticket, result: self.apply(node, ticket, &key, &update) }
             }

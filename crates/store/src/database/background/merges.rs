@@ -5,22 +5,13 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::{RETRY_PAUSE, State};
-use crate::database::compaction::Schedule;
+use crate::database::compaction::{Activity, Schedule};
 use crate::database::lsm::{Merge, Tree};
 use crate::database::{DatabaseState, EngineError};
 use crate::sync::lock;
 
 /// How often the merge thread checks whether a compaction is due.
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
-
-impl State {
-    fn count_compaction(&mut self) {
-        // Closing interrupts a compaction without an error.
-        if !self.is_closing {
-            self.compactions.succeeded = self.compactions.begun;
-        }
-    }
-}
 
 impl DatabaseState {
     fn is_compaction_due(&self, schedule: &mut Schedule, now: Instant) -> bool {
@@ -35,9 +26,12 @@ impl DatabaseState {
     }
 
     /// Waits for work, and returns whether it includes a compaction, or `None` if the database is closing.
-    fn await_merges(&self, schedule: &mut Schedule) -> Option<bool> {
+    fn await_merges(&self, schedule: &mut Schedule, activity: &mut Activity) -> Option<bool> {
         loop {
             let now = Instant::now();
+            if activity.has_come_to_rest(now, self.written_bytes.load(Ordering::Relaxed)) {
+                self.reclaim_at_rest();
+            }
             if schedule.may_check(now) && self.is_compaction_due(schedule, now) {
                 *schedule = Schedule::after_compaction(now);
                 self.request_compaction();
@@ -60,10 +54,11 @@ impl DatabaseState {
 
     pub(super) fn merge_all(&self) {
         let mut schedule = Schedule::default();
+        let mut activity = Activity::new(Instant::now());
         let mut has_warned = false;
         loop {
             self.update_merge_bytes();
-            let Some(compacts) = self.await_merges(&mut schedule) else { return };
+            let Some(compacts) = self.await_merges(&mut schedule, &mut activity) else { return };
             let merged = self.compact_or_prune(compacts, &mut has_warned).and_then(|()| self.merge_round());
             self.tasks.change(|state| {
                 state.compactions.ended = state.compactions.begun;
@@ -82,7 +77,9 @@ impl DatabaseState {
     /// failure. A full disk retries every second, so only the first of several failures is logged.
     fn compact_or_prune(&self, compacts: bool, has_warned: &mut bool) -> Result<(), EngineError> {
         let done = if compacts {
-            self.compact().inspect(|()| self.tasks.change(State::count_compaction))
+            self.compact().inspect(|()| {
+                self.tasks.change(|State { compactions, .. }| compactions.succeeded = compactions.begun)
+            })
         } else if self.removals.has_grown() {
             self.prune_removals()
         } else {
@@ -91,6 +88,7 @@ impl DatabaseState {
         match done {
             // The removal log is pruned once merges have freed enough space.
             Err(EngineError::NoRoom) if !compacts => Ok(()),
+            Err(EngineError::Closing) => Ok(()),
             Err(error) if !error.is_damage() => {
                 if !std::mem::replace(has_warned, true) {
                     tracing::warn!(%error, "the space of deleted values cannot be reclaimed now");
@@ -120,11 +118,9 @@ impl DatabaseState {
     }
 
     /// Runs one step of `merge`, and publishes the new tables to readers. Returns the rest of the merge, or
-    /// `None` if it is complete or the database is closing.
+    /// `None` if it is complete.
     pub fn merge_step(&self, tree: &Tree, merge: Merge) -> Result<Option<Merge>, EngineError> {
-        if self.is_closing() {
-            return Ok(None);
-        }
+        self.slack.check_not_closing()?;
         let merged = tree.merge_step(merge, self.limits().table_bytes, self.disk_space.usable_bytes())?;
         let Some(step) = merged else { return Ok(None) };
         self.tasks.merges.fetch_add(1, Ordering::Relaxed);
@@ -132,7 +128,7 @@ impl DatabaseState {
         self.update_merge_bytes();
         // The writer may be waiting for this merge.
         self.tasks.change(|_| ());
-        step.replaced.free();
+        step.replaced.free(&self.slack);
         Ok(step.rest)
     }
 

@@ -26,6 +26,7 @@ fn create_database_that_merges() -> (TempDir, Database) {
         state.is_closing = false;
         state.is_merging = true;
     });
+    shared.slack.set_closing(false);
     let flusher = Arc::clone(&shared);
     let threads = vec![thread::spawn(move || flusher.flush_all())];
     let upkeep = BackgroundThreads { shared: Arc::clone(&shared), threads };
@@ -133,4 +134,62 @@ fn a_database_has_slack_until_its_disk_is_nearly_full() {
     assert!(db.shared.slack.has_time() || db.shared.is_room_scarce());
     db.disk_space().keep_free(u64::MAX / 2);
     assert!(!db.shared.slack.has_time());
+}
+
+fn write_keys(db: &Database, keys: std::ops::Range<u32>) -> Result<(), EngineError> {
+    let mut batch = Batch::default();
+    for key in keys {
+        let mut value = vec![0; 10_000];
+        getrandom::fill(&mut value).expect("random bytes");
+        batch.insert(Keyspace::Records, key.to_be_bytes(), value);
+    }
+    db.write(batch)
+}
+
+fn database_with_a_due_merge() -> (TempDir, Database) {
+    let (dir, db) = create_database_that_merges();
+    for _ in 0..8 {
+        write_keys(&db, 0..10).expect("written");
+        db.empty_journal().expect("flushed");
+    }
+    (dir, db)
+}
+
+#[test]
+fn a_merge_stops_within_its_step_and_resumes_after_a_restart() {
+    let (_dir, db) = database_with_a_due_merge();
+    db.stop_background_work();
+    let tree = &db.shared.trees[Keyspace::Records as usize];
+    let merge = tree.runs().due_merge(8, 1 << 30).expect("a merge is due");
+    assert!(matches!(tree.merge_step(merge, 1 << 20, u64::MAX), Err(EngineError::Closing)));
+    assert_eq!(std::fs::read_dir(tree.table_folder()).expect("listed").count(), 8);
+
+    let path = db.path().to_owned();
+    drop(db);
+    let (db, _) = Database::open(&path).expect("opened");
+    db.resume_merges();
+    db.shared.wait_for_flush();
+    assert_eq!(db.shared.runs(), 0);
+    assert_eq!(db.snapshot().iter(Keyspace::Records).count(), 10);
+}
+
+#[test]
+fn a_panic_in_the_background_fails_the_next_write() {
+    let (_dir, db) = new_database(directory());
+    db.shared.run_job(|_| panic!("a planted bug"));
+    assert!(write_keys(&db, 0..1).is_err());
+}
+
+#[test]
+fn a_store_at_rest_is_compacted_only_after_overwrites() {
+    const LIVE_BYTES: u64 = 10_000_000;
+    let (_dir, db) = new_database(directory());
+    for round in 0..2 {
+        write_keys(&db, 0..1_000).expect("written");
+        db.note_replaced(round * LIVE_BYTES);
+        db.shared.reclaim_at_rest();
+        assert_eq!(db.shared.compactions().requested, round);
+        drop(db.shared.tasks.wait(|state| state.compactions.ended == round));
+        assert!(db.usage().store_bytes < LIVE_BYTES * 13 / 10, "{:?}", db.usage());
+    }
 }

@@ -11,6 +11,9 @@ use super::table::{self, last_key};
 use super::writer::{NewTables, Purpose};
 use super::{EngineError, Entry, Slice, Tree, from_internal};
 
+/// With very large values, fewer flushes are merged at once, so that their current blocks fit in this.
+const MEMORY_BYTES_MAX: u64 = 64 << 20;
+
 pub struct MergedStep {
     pub replaced: ReplacedTables,
     /// `None` if the merge is complete.
@@ -34,7 +37,7 @@ impl Tree {
         let bytes_max = STEP_TABLES_MAX.saturating_mul(table_bytes).min(free_bytes / 2);
         let step = loop {
             let Some(step) = merge.next_step(&self.runs(), bytes_max) else { return Ok(None) };
-            if step.bytes() <= bytes_max || !merge.omit_flush() {
+            if (step.bytes() <= bytes_max && step.memory_bytes() <= MEMORY_BYTES_MAX) || !merge.omit_flush() {
                 break step;
             }
         };
@@ -80,8 +83,11 @@ fn write_outputs(new: &mut NewTables, step: &Step, target: usize) -> Result<Vec<
         };
         readers.push(Box::new(scan(tables).take_while(is_merged)));
     }
+    // The writer checks this too, but gets no entries if all were removed.
+    let slack = new.tree.caches.slack.clone();
+    let entries = latest_entries(readers).map(|entry| slack.check_not_closing().and(entry));
     // A removal in the bottom level would hide nothing.
-    let merged = latest_entries(readers).filter(|entry| target > 0 || !matches!(entry, Ok((_, _, None))));
+    let merged = entries.filter(|entry| target > 0 || !matches!(entry, Ok((_, _, None))));
     let mut outputs = vec![new.write(merged)?];
     let cut = step.cut.as_ref();
     for tables in sources {

@@ -8,10 +8,12 @@
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use super::EngineError;
 use crate::yielding::Turns;
 
 const SYNC_STEP_BYTES: usize = 512 << 10;
@@ -35,6 +37,7 @@ pub struct Slack(Arc<SlackChecks>);
 struct SlackChecks {
     time: OnceLock<SlackCheck>,
     space: OnceLock<SlackCheck>,
+    is_closing: AtomicBool,
 }
 
 type SlackCheck = Box<dyn Fn() -> bool + Send + Sync>;
@@ -46,6 +49,14 @@ impl Slack {
 
     pub fn set_space_check(&self, check: impl Fn() -> bool + Send + Sync + 'static) {
         self.0.space.get_or_init(|| Box::new(check));
+    }
+
+    pub fn set_closing(&self, is_closing: bool) {
+        self.0.is_closing.store(is_closing, Ordering::Relaxed);
+    }
+
+    pub fn check_not_closing(&self) -> Result<(), EngineError> {
+        if self.0.is_closing.load(Ordering::Relaxed) { Err(EngineError::Closing) } else { Ok(()) }
     }
 
     pub fn has_time(&self) -> bool {
@@ -107,9 +118,9 @@ impl ReplacedTables {
 
     /// Frees the space in small steps. After an error, the rest of that table is freed all at once when its
     /// file is closed.
-    pub fn free(self) {
+    pub fn free(self, slack: &Slack) {
         let deadline = Instant::now() + READERS_WAIT;
-        for file in self.0 {
+        for file in self.0.into_iter().take_while(|_| slack.check_not_closing().is_ok()) {
             drop(shrink_if_deleted(&file, deadline));
         }
     }
@@ -152,7 +163,7 @@ mod tests {
 
         let replaced = ReplacedTables::open(paths.iter().map(PathBuf::as_path));
         [&paths[0], &paths[2]].into_iter().for_each(|path| fs::remove_file(path).expect("deleted"));
-        replaced.free();
+        replaced.free(&Slack::default());
         assert_eq!(files.map(|file| file.metadata().expect("a length").len()), [0, bytes, bytes]);
     }
 

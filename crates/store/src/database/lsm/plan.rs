@@ -1,7 +1,8 @@
 //! Chooses merges, and divides them into steps that fit in the free space.
 //!
 //! Merges are leveled, as in LevelDB: flushes go into the top level, and a level that exceeds its size passes
-//! tables on to the next, which may be ten times as large. Level 0 is the bottom one.
+//! tables on to the next, down to level 0 at the bottom. As in RocksDB, the sizes derive from that
+//! level, so that the others, which may all hide old values, are a fixed share of it.
 //!
 //! A step merges only the keys below some *cut*, and writes the rest of each source table back to its run. So
 //! the smallest step reads two tables, even if one of them holds deletes that span the whole store.
@@ -14,7 +15,14 @@ use super::Slice;
 use super::runs::{LEVELS, Runs, are_disjoint};
 use super::table::{disk_bytes, first_key, last_key};
 
-const LEVEL_RATIO: u64 = 10;
+const LEVEL_RATIO: u64 = 8;
+
+/// A new top level starts once each merge of flushes would rewrite this many times their size.
+const TOP_RATIO: u64 = 2;
+
+/// The highest urgency of a lower level. One from an earlier release can be far too large, and must not hold up
+/// the flushes, and thus the writes, until it has shrunk.
+const LOWER_PERCENT_MAX: u64 = 120;
 /// A step reads at most this many tables of the usual size.
 pub const STEP_TABLES_MAX: u64 = 50;
 
@@ -39,6 +47,12 @@ pub struct Step {
 }
 
 impl Step {
+    /// Estimates the memory for one block of each run.
+    pub fn memory_bytes(&self) -> u64 {
+        let block_bytes = |table: &Table| table.metadata.file_size / table.metadata.data_block_count.max(1);
+        self.inputs.iter().filter_map(|run| run.iter().map(block_bytes).max()).sum()
+    }
+
     /// Returns about the most that the step writes.
     pub fn bytes(&self) -> u64 {
         if self.is_move { 0 } else { self.inputs.iter().flatten().map(disk_bytes).sum() }
@@ -98,12 +112,14 @@ impl Merge {
 }
 
 impl Runs {
-    /// Returns the most urgent merge, if `flushes_max` flushes have accumulated or a level is too large. The
-    /// top level may hold `top_bytes`.
+    /// Returns the most urgent merge, if `flushes_max` flushes have accumulated or a level is too large. Any level
+    /// may hold `top_bytes`.
     pub fn due_merge(&self, flushes_max: u8, top_bytes: u64) -> Option<Merge> {
         let top = self.top_level(top_bytes);
-        let percent =
-            |level: usize| self.all()[level].bytes() * 100 / level_bytes_max(top_bytes, top - level);
+        let percent = |level: usize| {
+            let percent = self.all()[level].bytes() * 100 / self.share_of(level).max(top_bytes);
+            if level < top { percent.min(LOWER_PERCENT_MAX) } else { percent }
+        };
         let flushes_percent = self.flushes() as u64 * 100 / u64::from(flushes_max);
         let fullest = (1..=top).max_by_key(|level| percent(*level));
         match fullest.filter(|level| percent(*level) > flushes_percent.max(100)) {
@@ -138,11 +154,13 @@ impl Runs {
 
     fn top_level(&self, top_bytes: u64) -> usize {
         let levels = &self.all()[..LEVELS];
-        let bottom_bytes = levels[0].bytes();
         let highest_used = levels.iter().rposition(|level| !level.is_empty()).unwrap_or(0);
-        (highest_used..LEVELS)
-            .find(|top| bottom_bytes <= level_bytes_max(top_bytes, *top))
-            .unwrap_or(LEVELS - 1)
+        (highest_used..LEVELS).find(|top| self.share_of(*top) / TOP_RATIO <= top_bytes).unwrap_or(LEVELS - 1)
+    }
+
+    /// Returns the size of `level` that is in proportion to the bottom level.
+    fn share_of(&self, level: usize) -> u64 {
+        self.all()[0].bytes() / LEVEL_RATIO.pow(level as u32)
     }
 
     /// Picks the table that overlaps the least of the next level, relative to its size.
@@ -154,9 +172,4 @@ impl Runs {
         let table = self.all()[level].tables().iter().min_by_key(cost)?;
         Some(Merge::of_table(level - 1..level + 1, table))
     }
-}
-
-/// Returns the size limit of the level that is `depth` below the top.
-fn level_bytes_max(top_bytes: u64, depth: usize) -> u64 {
-    top_bytes.saturating_mul(LEVEL_RATIO.pow(depth as u32))
 }

@@ -15,7 +15,7 @@ use crate::file_system::{DIRECT_IO, is_unreadable};
 
 pub const FOLDER: &str = "tables";
 /// The size at which `lsm-tree` ends a data block, and also the allocation unit of file systems.
-const BLOCK_BYTES: u64 = 4 << 10;
+pub const BLOCK_BYTES: u64 = 4 << 10;
 /// An upper bound on the section index at the end of a table.
 const TRAILER_BYTES: u64 = 512;
 

@@ -1,6 +1,7 @@
 //! Writes the new tables of a flush or a merge.
 
 use std::fs::{self, File};
+use std::iter::Peekable;
 use std::path::{Path, PathBuf};
 
 use lsm_tree::config::BloomConstructionPolicy;
@@ -9,7 +10,7 @@ use lsm_tree::{CompressionType, Table};
 
 use super::pacing::Pacer;
 use super::runs::Runs;
-use super::{EngineError, Entry, Tree, table, to_internal};
+use super::{EngineError, Entry, Slice, Tree, table, to_internal};
 
 /// How much of a table `lsm-tree` buffers before it writes to the file.
 const BUFFER_BYTES: u64 = 64 << 10;
@@ -23,9 +24,26 @@ pub enum Purpose {
     Merge,
 }
 
+/// The sizes at which `lsm-tree` ends the current blocks after an entry.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct BlockSizes {
+    data: u32,
+    index: u32,
+}
+
+impl BlockSizes {
+    /// The last key of each index block stays in memory, so blocks grow with their keys. A large value starts a
+    /// new block, so that the gets of its neighbours do not read it.
+    fn at(key_bytes: usize, next_value_bytes: usize) -> Self {
+        let for_keys = |count: usize| (count * key_bytes).max(table::BLOCK_BYTES as usize) as u32;
+        let data = for_keys(8);
+        Self { data: if next_value_bytes > 2 * data as usize { 0 } else { data }, index: for_keys(16) }
+    }
+}
+
 /// Tables that are not in the tree's list yet. Dropping this deletes them, since the disk may be full.
 pub struct NewTables<'a> {
-    tree: &'a Tree,
+    pub(super) tree: &'a Tree,
     purpose: Purpose,
     pub table_bytes: u64,
     pacer: Pacer,
@@ -60,7 +78,7 @@ impl<'a> NewTables<'a> {
     /// Writes entries until the table is full. There must be at least one.
     pub fn write_table(
         &mut self,
-        entries: &mut impl Iterator<Item = Result<Entry, EngineError>>,
+        entries: &mut Peekable<impl Iterator<Item = Result<Entry, EngineError>>>,
     ) -> Result<Table, EngineError> {
         let number = self.tree.table_numbers.next();
         let path = table::path(&self.tree.path, number);
@@ -71,11 +89,23 @@ impl<'a> NewTables<'a> {
         let mut index_bytes = 0;
         // What compression had saved when the file was last measured.
         let mut saved_bytes = 0;
-        for entry in entries {
-            let version = to_internal(entry?);
+        let mut sizes = BlockSizes::default();
+        while let Some(entry) = entries.next() {
+            self.tree.caches.slack.check_not_closing()?;
+            let mut version = to_internal(entry?);
+            if self.purpose == Purpose::Merge {
+                // The index keeps keys until the table ends, and each could keep a whole input block in memory.
+                version.key.user_key = Slice::new(&version.key.user_key);
+            }
             let key_bytes = version.key.user_key.len();
             let value_bytes = version.value.len();
             self.pacer.before_entry(key_bytes + value_bytes, &file)?;
+            let next_bytes = if let Some(Ok((_, _, Some(value)))) = entries.peek() { value.len() } else { 0 };
+            let wanted = BlockSizes::at(key_bytes, next_bytes);
+            if wanted != sizes {
+                sizes = wanted;
+                writer = writer.use_data_block_size(sizes.data).use_meta_partition_size(sizes.index);
+            }
             writer.write(version)?;
             entry_bytes += (key_bytes + value_bytes) as u64;
             index_bytes += table::index_bytes(key_bytes, value_bytes) as u64;

@@ -146,7 +146,7 @@ mod tests {
         }
         assert_eq!(
             vacancies.bytes,
-            vacancies.by_start.iter().map(|(start, vacancy)| vacancy.bytes(start)).sum()
+            vacancies.by_start.iter().map(|(start, vacancy)| vacancy.bytes(start)).sum::<usize>()
         );
         assert!(vacancies.around(&[1, 5]).is_some());
     }

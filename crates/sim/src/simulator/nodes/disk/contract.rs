@@ -183,3 +183,47 @@ fn a_page_of_a_listing_ends_without_an_entry_in_both() {
     let second = stores.list(0, first.next);
     assert_eq!((second.entries.len(), second.next), (1, None));
 }
+
+/// The simulated disk may return any state that the key had while the read was in flight, and completes
+/// updates in order. The real store's threads must do nothing else.
+#[test]
+fn parallel_reads_return_a_state_from_their_own_time() {
+    const KEYS: u64 = 50;
+    let directory = TempDir::new().expect("a directory");
+    let identity = Identity { cluster: "shop".into(), node: "alpha".into() };
+    let opened = Store::open(directory.path(), &identity).expect("opened");
+    // Records come from tables, and are too large for the cache to keep them across an update.
+    opened.set_memory_max(1 << 20);
+    let (sender, completions) = mpsc::channel();
+    let real = opened.start(PARTITIONS, move |done| drop(sender.send(done))).expect("started");
+    let mut simulated = Disk::new(StoreId(1), PARTITIONS);
+    for round in 0..6 {
+        let mut updates = Vec::new();
+        let mut possible_reads = Vec::new();
+        for number in round * KEYS..(round + 1) * KEYS {
+            let [early, update, late] = [1, 2, 3].map(|offset| Ticket(3 * number + offset));
+            let read = StorageOp::Read { key: key(number % KEYS) };
+            let write = put_as(number, key(number % KEYS), data(20_000), None);
+            possible_reads.extend([early, late].map(|ticket| simulated.execute(ticket, read.clone(), false)));
+            updates.push(simulated.execute(update, write.clone(), false));
+            possible_reads.extend([early, late].map(|ticket| simulated.execute(ticket, read.clone(), false)));
+            let requests = [(early, read.clone()), (update, write), (late, read)];
+            real.submit_all(requests.map(|(ticket, op)| StorageRequest { ticket, op }));
+        }
+        let mut applied = Vec::new();
+        let mut reads = 0;
+        while reads < 2 * KEYS || applied.len() < updates.len() {
+            for done in completions.recv().expect("the store runs") {
+                match done {
+                    StorageCompletion::Applied { .. } => applied.push(done),
+                    StorageCompletion::Read { ticket, .. } => {
+                        assert!(possible_reads.contains(&done), "{ticket:?}");
+                        reads += 1;
+                    }
+                    _ => {}
+                }
+            }
+        }
+        assert!(applied == updates, "round {round}");
+    }
+}

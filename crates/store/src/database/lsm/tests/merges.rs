@@ -146,3 +146,36 @@ fn a_merge_that_finds_damage_changes_nothing() {
         assert_eq!(super::files(dir.path()), before);
     }
 }
+
+#[test]
+fn the_upper_levels_stay_a_small_share_of_the_bottom_one() {
+    const TABLE_BYTES: u64 = 64 << 10;
+    let mut random = Random { seed: 1, draws: 0 };
+    let (_dir, tree) = new_tree();
+    for batch in 0..90 {
+        let entries = (batch % 30..1_500).step_by(30).map(|number| {
+            let value = Vec::from_iter((0..250).flat_map(|_| random.below(u64::MAX).to_be_bytes()));
+            Ok((key(number), batch + 1, Some(value.into())))
+        });
+        tree.add(TABLE_BYTES, entries).expect("flushed");
+        while let Some(merge) = tree.runs().due_merge(2, 200 << 10) {
+            tree.merge_step(merge, TABLE_BYTES, u64::MAX).expect("merged");
+        }
+    }
+    assert!(tree.bytes() < 3_000_000 * 13 / 10, "{}", tree.bytes());
+}
+
+#[test]
+fn blocks_end_before_large_values_and_grow_with_their_keys() {
+    let blocks = |key_bytes: usize, value_bytes: &[usize]| {
+        let (_dir, tree) = new_tree();
+        let entries = value_bytes
+            .iter()
+            .zip(0..)
+            .map(|(bytes, number)| Ok((vec![number; key_bytes].into(), 1, Some(vec![0; *bytes].into()))));
+        tree.add(u64::MAX, entries).expect("flushed");
+        tree.tables()[0].0.metadata.data_block_count
+    };
+    assert_eq!(blocks(10, &[100, 100, 100_000, 100, 100]), 3);
+    assert_eq!(blocks(30_000, &[100; 16]), 2);
+}
