@@ -13,6 +13,7 @@ use prost::Message as _;
 use prost::encoding::encode_varint;
 
 use crate::repeated_values::WrittenValues;
+use crate::summary::Summary;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Values {
@@ -45,7 +46,9 @@ pub struct BootStart {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedInput {
     pub now: Now,
-    pub input: Input,
+    /// The input, or `None` if only its summaries were recorded.
+    pub input: Option<Input>,
+    pub summaries: Vec<Summary>,
     /// The digest of the resulting outputs, or `None` if the node exited before it finished handling the
     /// input.
     pub digest: Option<u32>,
@@ -112,8 +115,10 @@ struct EntrySchema {
     wall_us: i64,
     #[prost(fixed32, optional, tag = "3")]
     digest: Option<u32>,
-    #[prost(bytes = "bytes", tag = "4")]
-    input: Bytes,
+    #[prost(bytes = "bytes", optional, tag = "4")]
+    input: Option<Bytes>,
+    #[prost(bytes = "bytes", tag = "5")]
+    summaries: Bytes,
 }
 
 /// The protobuf keys (field number and wire type) of the fields of an [`EntrySchema`].
@@ -121,6 +126,7 @@ const MONOTONIC_KEY: u8 = 1 << 3;
 const WALL_KEY: u8 = 2 << 3;
 const DIGEST_KEY: u8 = (3 << 3) | 5;
 const INPUT_TAG: u32 = 4;
+const SUMMARIES_KEY: u8 = (5 << 3) | 2;
 
 /// The size of a time that is filled in later, as a zero-padded varint.
 const TIME_BYTES: usize = 10;
@@ -231,6 +237,13 @@ impl Entries {
     }
 
     fn add_with(&mut self, now: Now, put_input: impl FnOnce(&mut SplitMessage)) {
+        self.begin_entry(now);
+        self.message.put_field(INPUT_TAG, put_input);
+        self.message.fill_length(self.last_entry);
+    }
+
+    /// Starts an entry, which the caller must complete with an input or with summaries.
+    pub(crate) fn begin_entry(&mut self, now: Now) {
         self.last_entry = self.message.reserve_length();
         let bytes = &mut self.message.bytes;
         if self.count == 0 {
@@ -247,7 +260,15 @@ impl Entries {
         }
         self.last = now;
         self.count += 1;
-        self.message.put_field(INPUT_TAG, put_input);
+    }
+
+    /// Adds encoded summaries to the last entry.
+    pub(crate) fn add_summaries(&mut self, summaries: &[u8]) {
+        if !summaries.is_empty() {
+            self.message.bytes.push(SUMMARIES_KEY);
+            encode_varint(summaries.len() as u64, &mut self.message.bytes);
+            self.message.bytes.extend_from_slice(summaries);
+        }
         self.message.fill_length(self.last_entry);
     }
 
@@ -306,14 +327,19 @@ pub fn decode_entries(
     let mut last = since;
     let mut entries = Vec::new();
     while plain.has_remaining() {
-        let entry = EntrySchema::decode_length_delimited(&mut plain)?;
+        let mut entry = EntrySchema::decode_length_delimited(&mut plain)?;
         last = Now {
             monotonic: Instant(last.monotonic.0.wrapping_add(entry.monotonic_ns)),
             wall: WallTime(last.wall.0.wrapping_add_signed(entry.wall_us)),
         };
+        let mut summaries = Vec::new();
+        while entry.summaries.has_remaining() {
+            summaries.push(Summary::decode(&mut entry.summaries)?);
+        }
         entries.push(RecordedInput {
             now: last,
-            input: deltas.decode_input(entry.input)?,
+            input: entry.input.map(|input| deltas.decode_input(input)).transpose()?,
+            summaries,
             digest: entry.digest,
         });
     }

@@ -4,7 +4,9 @@
 use bytes::Bytes;
 
 /// The first bytes of every segment. The last one is the format version.
-pub const MAGIC: [u8; 8] = *b"CWFLGHT\x03";
+pub const MAGIC: [u8; 8] = *b"CWFLGHT\x04";
+/// The first bytes of a segment in format 3, which has no summaries.
+pub const MAGIC_3: [u8; 8] = *b"CWFLGHT\x03";
 /// The first bytes of a segment in format 2, which has no deltas.
 pub const MAGIC_2: [u8; 8] = *b"CWFLGHT\x02";
 /// The first bytes of a segment in format 1, whose frames contain every value in full and no value lengths.

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use cartwheel_wire::{DecodeError, DeltaReader};
 
 use crate::entry::{Head, RecordedInput, decode_entries};
-use crate::format::{self, FRAME_HEAD_BYTES, FrameOutcome, MAGIC, MAGIC_1, MAGIC_2, PAYLOAD_BYTES_MAX};
+use crate::format::{
+    self, FRAME_HEAD_BYTES, FrameOutcome, MAGIC, MAGIC_1, MAGIC_2, MAGIC_3, PAYLOAD_BYTES_MAX,
+};
 use crate::repeated_values::ReadValues;
 
 #[derive(Debug, thiserror::Error)]
@@ -108,7 +110,7 @@ impl Iterator for Segment {
 /// Parses the segment header, and returns it with the offset of the next frame.
 fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     let path = || path.to_owned();
-    let frames = [MAGIC, MAGIC_2, MAGIC_1].iter().find_map(|magic| bytes.strip_prefix(magic));
+    let frames = [MAGIC, MAGIC_3, MAGIC_2, MAGIC_1].iter().find_map(|magic| bytes.strip_prefix(magic));
     // After a crash, a new file can end within the magic bytes.
     if frames.is_none() && !MAGIC.starts_with(bytes) {
         return Err(SegmentError::Magic { path: path() });

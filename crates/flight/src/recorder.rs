@@ -2,7 +2,7 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
@@ -16,6 +16,7 @@ use cartwheel_wire::DeltaWriter;
 use crate::digest::OutputDigest;
 use crate::entry::{BootStart, Entries, Origin, Values};
 use crate::redact::redact_input;
+use crate::summary::Summarizer;
 use crate::writer::{Writer, segment_bytes};
 
 const BATCHES_MAX: usize = 4_096;
@@ -26,6 +27,8 @@ pub(crate) const BATCH_BYTES: usize = 1 << 20;
 const COPIED_BYTES_MAX: usize = 128 << 10;
 /// A batch is flushed when its first input is this old.
 const BATCH_SPAN: Duration = Duration::from_millis(20);
+/// An idle node records an empty entry this often, which shows that it was running.
+const HEARTBEAT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -49,6 +52,10 @@ pub struct Gauges {
     pub(crate) queued: AtomicU64,
     /// The number of bytes to keep free on the disk. Initially [`Limits::free_min`].
     pub(crate) free_min: AtomicU64,
+    /// The number of bytes written since [`Recorder::measured_since`].
+    pub(crate) written: AtomicU64,
+    /// Whether the boot's first segment has been deleted.
+    pub(crate) has_rotated: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +73,14 @@ pub enum RecordOutcome {
 pub struct Recorder {
     values: Values,
     digest: OutputDigest,
+    summarizer: Summarizer,
+    /// Whether inputs and digests are recorded, besides summaries.
+    records_inputs: bool,
+    /// When the recording began, or when it stopped recording inputs.
+    measured_since: Instant,
+    /// The time of the last input.
+    now: Now,
+    heartbeat_due: Instant,
     batch: Entries,
     deltas: DeltaWriter,
     /// The total size of the batches that depend on the current delta bases.
@@ -88,6 +103,9 @@ impl Recorder {
         outputs: (&[Output], Option<Instant>),
     ) -> io::Result<Self> {
         let values = origin.values;
+        let now = birth.now;
+        let mut summarizer = Summarizer::default();
+        outputs.0.iter().for_each(|output| summarizer.on_output(now.monotonic, output));
         let mut digest = OutputDigest::default();
         let birth = BootStart { digest: digest.of(outputs.0, outputs.1, values), ..birth };
         let gauges = Arc::new(Gauges { free_min: AtomicU64::new(limits.free_min), ..Gauges::default() });
@@ -97,6 +115,11 @@ impl Recorder {
         Ok(Self {
             values,
             digest,
+            summarizer,
+            records_inputs: true,
+            measured_since: now.monotonic,
+            now,
+            heartbeat_due: now.monotonic,
             batch: Entries::new(0),
             deltas: DeltaWriter::default(),
             dependent_bytes: 0,
@@ -110,6 +133,11 @@ impl Recorder {
     /// Records an `input` that the node is about to handle. For a peer message, pass its encoding in `bytes`
     /// to save encoding it again.
     pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
+        self.now = now;
+        self.summarizer.on_input(now.monotonic, input);
+        if !self.records_inputs {
+            return;
+        }
         match self.values {
             Values::Whole => self.add(now, input, bytes),
             Values::Hashes => self.add(now, &redact_input(input), None),
@@ -123,9 +151,35 @@ impl Recorder {
         }
     }
 
-    /// Records the digest of the last input's `outputs` and of the node's `next` timeout.
+    /// Records the last input's summaries, and the digest of its `outputs` and of the node's `next` timeout.
     pub fn record_outputs(&mut self, outputs: &[Output], next: Option<Instant>) {
-        self.batch.add_digest(self.digest.of(outputs, next, self.values));
+        let now = self.now.monotonic;
+        outputs.iter().for_each(|output| self.summarizer.on_output(now, output));
+        if self.records_inputs {
+            self.batch.add_digest(self.digest.of(outputs, next, self.values));
+        } else if self.summarizer.encoded.is_empty() && now < self.heartbeat_due {
+            return;
+        } else {
+            self.heartbeat_due = now + HEARTBEAT;
+            self.batch.begin_entry(self.now);
+        }
+        self.batch.add_summaries(&self.summarizer.encoded);
+        self.summarizer.encoded.clear();
+    }
+
+    /// Returns whether the boot can be re-executed up to the present.
+    pub fn is_replayable(&self) -> bool {
+        let Gauges { has_rotated, dropped, failed, .. } = self.gauges();
+        !has_rotated.load(Ordering::Relaxed) && dropped.load(Ordering::Relaxed) == 0 && failed.get().is_none()
+    }
+
+    /// Estimates the time in seconds until the beginning is deleted, if the boot is replayable, and otherwise
+    /// until the latest summary is. Assumes the average rate so far, and returns `None` if there is none.
+    pub fn lasts_seconds(&self) -> Option<u64> {
+        let elapsed = self.now.monotonic.since(self.measured_since).as_secs();
+        let written = self.gauges.written.load(Ordering::Relaxed);
+        let used = segment_bytes(self.limits) + if self.records_inputs { written } else { 0 };
+        self.limits.bytes_max.saturating_sub(used).checked_div(written.checked_div(elapsed)?)
     }
 
     /// Returns when the current batch must be flushed, or `None` if it is empty.
@@ -148,6 +202,12 @@ impl Recorder {
         // Forgotten bases must be written again, so a small segment may grow until that cost is amortized.
         let bytes_max = (2 * self.deltas.bases_bytes()).min(self.limits.bytes_max / 4);
         if self.dependent_bytes >= bytes_max.max(segment_bytes(self.limits) / 2) {
+            self.forget_bases();
+        }
+        if self.records_inputs && !self.is_replayable() {
+            self.records_inputs = false;
+            self.measured_since = self.now.monotonic;
+            self.gauges.written.store(0, Ordering::Relaxed);
             self.forget_bases();
         }
         batch.leaves_bases = self.deltas.bases_bytes() > 0;

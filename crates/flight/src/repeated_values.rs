@@ -141,7 +141,7 @@ impl ReadValues {
     }
 }
 
-fn take(content: &mut Bytes, length: u64) -> Result<Bytes, DecodeError> {
+pub(crate) fn take(content: &mut Bytes, length: u64) -> Result<Bytes, DecodeError> {
     let fits = usize::try_from(length).ok().filter(|length| *length <= content.len());
     Ok(content.split_to(fits.ok_or(DecodeError::OutOfRange { field: "length", got: length })?))
 }

@@ -13,12 +13,14 @@ use crate::digest::OutputDigest;
 use crate::entry::{RecordedInput, Values};
 use crate::read::{Item, Segment};
 use crate::recording::BootRecording;
+use crate::summary::Summary;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ReplayStep<'a> {
     pub now: Now,
-    /// The input, or `None` for the start of the boot.
+    /// The input, or `None` for the start of the boot and if only summaries were recorded.
     pub input: Option<&'a Input>,
+    pub summaries: &'a [Summary],
     /// The outputs. Empty if the input was read but not executed.
     pub outputs: &'a [Output],
     /// The node after the input, or `None` if the input was read but not executed.
@@ -102,7 +104,9 @@ impl Replay<'_> {
         let Some(birth) = &boot.birth else {
             let name = &boot.origin.name;
             let number = boot.origin.boot;
-            let line = format!("{name} boot {number}: its beginning was deleted; it can only be read");
+            let line = format!(
+                "{name} boot {number}: its beginning was deleted; it cannot be re-executed, but --key and --report show what is left"
+            );
             return self.note(line);
         };
         let new = || Node::start(birth.config.clone(), birth.boot.clone(), birth.now, &mut self.out);
@@ -112,7 +116,7 @@ impl Replay<'_> {
             return self.note("the core panics at startup".into());
         }
         self.compare(None, birth.now, None, Some(birth.digest));
-        self.show(birth.now, None)
+        self.show(birth.now, None, &[])
     }
 
     fn execute_segment(&mut self, path: &Path) -> ControlFlow<()> {
@@ -141,12 +145,16 @@ impl Replay<'_> {
             self.execute_input(index, &recorded);
             self.outcome.read += 1;
             self.outcome.last = Some(recorded.now);
-            self.show(recorded.now, Some(&recorded.input))?;
+            self.show(recorded.now, recorded.input.as_ref(), &recorded.summaries)?;
         }
         ControlFlow::Continue(())
     }
 
-    fn execute_input(&mut self, index: u64, RecordedInput { now, input, digest }: &RecordedInput) {
+    fn execute_input(&mut self, index: u64, RecordedInput { now, input, digest, .. }: &RecordedInput) {
+        let Some(input) = input else {
+            self.node = None;
+            return;
+        };
         let Some(node) = self.node.as_mut() else { return };
         let handle = AssertUnwindSafe(|| node.handle(*now, input.clone(), &mut self.out));
         let has_differed = self.outcome.difference.is_some();
@@ -186,9 +194,14 @@ impl Replay<'_> {
         ControlFlow::Continue(())
     }
 
-    fn show(&mut self, now: Now, input: Option<&Input>) -> ControlFlow<()> {
-        let flow =
-            (self.watch)(ReplayStep { now, input, outputs: self.out.outputs(), node: self.node.as_ref() });
+    fn show(&mut self, now: Now, input: Option<&Input>, summaries: &[Summary]) -> ControlFlow<()> {
+        let flow = (self.watch)(ReplayStep {
+            now,
+            input,
+            summaries,
+            outputs: self.out.outputs(),
+            node: self.node.as_ref(),
+        });
         self.out.drain().for_each(drop);
         flow
     }

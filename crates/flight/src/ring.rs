@@ -135,6 +135,10 @@ impl Ring {
         Ok(())
     }
 
+    pub fn segment_count(&self) -> u64 {
+        self.segments.len() as u64
+    }
+
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|(_, bytes)| bytes).sum()
     }

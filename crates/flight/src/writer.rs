@@ -88,6 +88,8 @@ impl Writer {
             drop_from_page_cache(&self.file, self.written - self.written % SYNC_STEP_BYTES);
         }
         self.ring.set_last_size(self.written)?;
+        self.gauges.written.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        self.gauges.has_rotated.store(self.ring.segment_count() <= self.head.place, Ordering::Relaxed);
         self.gauges.bytes.store(self.ring.bytes(), Ordering::Relaxed);
         Ok(())
     }

@@ -1,5 +1,6 @@
 //! `cartwheel replay --flight` re-executes recordings of real nodes.
 
+mod history;
 mod key_state;
 mod page;
 mod recordings;
@@ -17,6 +18,7 @@ use cartwheel_core::internal::Node;
 use cartwheel_flight::find;
 use cartwheel_sim::report::page::write_with_head;
 
+use self::history::History;
 use self::key_state::RecordedKey;
 use self::recordings::{Recordings, ReplayedBoot, SHOWN_NS_DEFAULT};
 use self::situation::Situation;
@@ -59,6 +61,7 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
     let mut recorded_keys: BTreeMap<NodeId, Vec<RecordedKey>> = BTreeMap::new();
     // Each node's state after its last boot, if that boot could be re-executed.
     let mut cores: BTreeMap<NodeId, Node> = BTreeMap::new();
+    let mut history = History::new(&keys, query.node, since.unwrap_or(0));
     let mut all = Vec::new();
     for boot in &recordings.boots {
         let stop = until.map(|until| boot.to_boot_clock(until));
@@ -69,7 +72,7 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
         let recorded_keys =
             recorded_keys.entry(node).or_insert_with(|| keys.iter().cloned().map(RecordedKey::new).collect());
         let (replayed, core) =
-            boot.replay(stop.flatten(), recorded_keys, &mut recordings.names, merger.as_mut());
+            boot.replay(stop.flatten(), recorded_keys, &mut history, &mut recordings.names, merger.as_mut());
         cores.remove(&node);
         cores.extend(core.map(|core| (node, core)));
         all.push(replayed);
@@ -77,7 +80,8 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
     all.sort_by_cached_key(|replayed| (replayed.boot.origin.name.clone(), replayed.begins_ns));
     let at_ns = until.unwrap_or_else(|| all.iter().map(|replayed| replayed.ends_ns).max().unwrap_or(0));
     let key = key_state::choose(&keys, &recorded_keys);
-    let situation = Situation::new(&recordings, &all, &cores, key.as_ref(), at_ns, query.node)?;
+    let history = history.lists(|line| recordings.with_node_names(line));
+    let situation = Situation::new(&recordings, &all, &cores, key.as_ref(), at_ns, query.node, &history)?;
     if query.json {
         print_line(&recordings.with_node_names(&to_json(&situation)));
     } else {
@@ -90,7 +94,7 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
         merger.add_names(&recordings.names);
         let merged = merger.finish();
         if let Some(path) = query.report {
-            let head = page::head(&recordings, &all, &merged, since, until);
+            let head = page::head(&recordings, &all, &merged, history, since, until);
             write_private_file(path, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
             let steps = merged.recording.steps();
             print_progress(&format!("report        {steps} events in {}", path.display()));

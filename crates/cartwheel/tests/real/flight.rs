@@ -115,6 +115,56 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
     assert!(page.contains("Flight of n1 n2 n3") && events_of(&page).contains("secret butter"));
 }
 
+#[test]
+#[ignore = "second tier: slow"]
+fn a_rotated_recording_keeps_summaries_and_claims_no_equal_outputs() {
+    let mut cluster = Cluster::of_three_with(&["flight_bytes_max = 1048576"]);
+    let http = cluster.http(0);
+    assert_eq!(cluster.nodes[0].status()["flight"]["replayable"], true);
+    let mut numbers = (0..u64::MAX).map(|number| number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_string());
+    let mut put_large = |key| {
+        let value: String = numbers.by_ref().take(2_000).collect();
+        assert_eq!(put(http, &path(key), None, &value).expect("answered").status, 204);
+    };
+    (100..140).for_each(&mut put_large);
+    wait_until("all have rotated", || {
+        cluster.nodes.iter().all(|node| node.status()["flight"]["replayable"] == false)
+    });
+    // If these values were recorded, they would displace all of the earlier ones.
+    (140..200).for_each(put_large);
+    cluster.nodes[1].kill();
+    assert_eq!(put(http, &path(1), None, "secret").expect("answered").status, 204);
+    assert_eq!(get(http, &format!("{}?pr=3&timeout=500", path(1))).expect("answered").status, 503);
+    cluster.nodes[0].wait_until_logged("suspected to be down");
+    cluster.nodes[1].start();
+    cluster.wait_until_drained();
+    assert_eq!(get(cluster.http(1), &path(1)).expect("answered").status, 200);
+    cluster.nodes.iter_mut().for_each(|node| _ = node.terminate());
+
+    let dirs = data(&cluster);
+    let n1 = &dirs[..1];
+    assert_eq!(json(n1, &[])["boots"][0]["outputs_equal"], Value::Null);
+    let text = successful_output(&replay(n1, &["--key", "carts/cart-1"]));
+    for expected in ["nothing re-executed", "put in", "store in", "get FAILED", "suspects n2"] {
+        assert!(text.contains(expected) && !text.contains("outputs equal"), "{expected}: {text}");
+    }
+    let text = successful_output(&replay(n1, &["--key", "carts/cart-120"]));
+    assert!(text.contains("put in"), "a put before the rotation: {text}");
+
+    let page = cluster.dir.path().join("flight.html");
+    let report = |dirs| {
+        successful_output(&replay(dirs, &["--report", page.to_str().expect("a path")]));
+        fs::read_to_string(&page).expect("a page")
+    };
+    let alone = report(n1);
+    assert!(
+        alone.contains("Latest failed requests (1 of 1)") && alone.contains(r#""verdict":"not checked""#)
+    );
+    assert!(events_of(&alone).contains("get FAILED") && !events_of(&alone).contains("secret"));
+    // The second boot of n2 is re-executed, and sends messages that its peers have not recorded.
+    assert!(events_of(&report(&dirs)).contains("whether it arrived is not known"));
+}
+
 pub fn events_of(page: &str) -> String {
     let (_, tag) = page.split_once("id=\"payload\"").expect("events");
     let packed = tag.split(['>', '<']).nth(1).expect("their text");

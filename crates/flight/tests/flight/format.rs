@@ -26,7 +26,12 @@ impl Arbitrary for AnyRecordedInput {
             // The wall clock can jump, even backwards.
             wall: WallTime(Arbitrary::arbitrary(g)),
         };
-        Self(RecordedInput { now, input: AnyInput::arbitrary(g).0, digest: Arbitrary::arbitrary(g) })
+        Self(RecordedInput {
+            now,
+            input: Some(AnyInput::arbitrary(g).0),
+            summaries: Vec::new(),
+            digest: Arbitrary::arbitrary(g),
+        })
     }
 }
 
@@ -44,8 +49,8 @@ fn segment(inputs: &[AnyRecordedInput]) -> Vec<u8> {
     let mut values = WrittenValues::default();
     for (pair, first) in inputs.chunks(2).zip((FIRST..).step_by(2)) {
         let mut entries = Entries::new(first);
-        for AnyRecordedInput(RecordedInput { now, input, digest }) in pair {
-            entries.add(*now, input, None);
+        for AnyRecordedInput(RecordedInput { now, input, digest, .. }) in pair {
+            entries.add(*now, input.as_ref().expect("an input"), None);
             digest.iter().for_each(|digest| entries.add_digest(*digest));
         }
         let mut content = Vec::new();
@@ -153,7 +158,12 @@ fn read_input(value: &Bytes) -> AnyRecordedInput {
     };
     let result = Ok(Siblings::from_versions(vec![version]));
     let input = Input::Storage(StorageCompletion::Read { ticket: Ticket(1), result });
-    AnyRecordedInput(RecordedInput { now: since(), input, digest: Some(1) })
+    AnyRecordedInput(RecordedInput {
+        now: since(),
+        input: Some(input),
+        summaries: Vec::new(),
+        digest: Some(1),
+    })
 }
 
 #[test]
@@ -185,7 +195,7 @@ fn a_segment_contains_each_large_value_once() {
 fn other_files_are_reported_as_no_recording() {
     for (file, expected) in [
         (&b"not a recording"[..], "no flight recording of format 1"),
-        (b"CWFLGHT\x04 of the future", "no flight recording of format 1"),
+        (b"CWFLGHT\x05 of the future", "no flight recording of format 1"),
         (b"CWFL", "its header is torn or damaged"),
         (b"", "its header is torn or damaged"),
     ] {

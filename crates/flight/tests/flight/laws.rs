@@ -77,7 +77,7 @@ fn each_segment_has_the_bases_of_its_deltas() {
         let is_later = segment.head.place > 0;
         for item in segment {
             let Item::Input(_, recorded) = item else { panic!("{item:?}") };
-            if let Input::Peer { message, .. } = &recorded.input {
+            if let Some(Input::Peer { message, .. }) = &recorded.input {
                 large_values += usize::from(is_later && cartwheel_wire::DeltaWriter::uses_delta(message));
             }
         }

@@ -40,7 +40,7 @@ pub fn record_simulation(
     replace: &mut dyn FnMut(u64, &Input) -> Option<Input>,
 ) -> RecordedRun {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut recorders: BTreeMap<u32, (Recorder, u64)> = BTreeMap::new();
+    let mut recorders: BTreeMap<u32, Recorder> = BTreeMap::new();
     let mut inputs = 0;
     let mut record = |NodeStep { node, now, cause, outputs, next, .. }: NodeStep<'_>| match cause {
         StepCause::Start(config, boot) => {
@@ -50,11 +50,10 @@ pub fn record_simulation(
             let birth = BootStart { config: config.clone(), boot: boot.clone(), now, digest: 0 };
             let recorder =
                 Recorder::begin(&node_directory(&dir, node), limits, origin, birth, (outputs, next));
-            recorders.insert(node, (recorder.expect("a recorder"), 0));
+            recorders.insert(node, recorder.expect("a recorder"));
         }
         StepCause::Input(input) => {
-            let (recorder, input_count) = recorders.get_mut(&node).expect("the node has a recorder");
-            *input_count += 1;
+            let recorder = recorders.get_mut(&node).expect("the node has a recorder");
             let replacement = input.traced().and_then(|input| replace(inputs, &input));
             let input = replacement.as_ref().unwrap_or(input);
             // A real node also passes the bytes of its peers' messages.
@@ -66,7 +65,7 @@ pub fn record_simulation(
             recorder.record_outputs(outputs, next);
             inputs += 1;
             if inputs % 100 == 0 {
-                recorders.values_mut().for_each(|(recorder, input_count)| write_out(recorder, *input_count));
+                recorders.values_mut().for_each(write_out);
             }
         }
     };
@@ -83,9 +82,13 @@ pub fn record_simulation(
 }
 
 /// Flushes and waits for the writer, so that frame and segment boundaries are the same in every run.
-fn write_out(recorder: &mut Recorder, input_count: u64) {
+fn write_out(recorder: &mut Recorder) {
+    if recorder.due().is_none() {
+        return;
+    }
+    let before = recorder.gauges().recorded.load(Ordering::Relaxed);
     assert_eq!(recorder.flush(), RecordOutcome::Yes);
-    while recorder.gauges().recorded.load(Ordering::Relaxed) < input_count {
+    while recorder.gauges().recorded.load(Ordering::Relaxed) == before {
         assert_eq!(recorder.gauges().failed.get(), None);
         std::thread::yield_now();
     }

@@ -22,6 +22,10 @@ pub struct FlightReport {
     pub dropped: u64,
     pub bytes: u64,
     pub failed: Option<String>,
+    /// Whether this boot can be re-executed up to the present. `None` in the reports of older releases.
+    pub replayable: Option<bool>,
+    /// An estimate of how long the boot stays replayable or, if it is not, of how long summaries are kept.
+    pub lasts_seconds: Option<u64>,
 }
 
 #[derive(Default)]
@@ -105,12 +109,15 @@ impl Flight {
     }
 
     pub fn report(&self) -> Option<FlightReport> {
-        let gauges = self.recorder.as_ref()?.gauges();
+        let recorder = self.recorder.as_ref()?;
+        let gauges = recorder.gauges();
         Some(FlightReport {
             recorded: gauges.recorded.load(Ordering::Relaxed),
             dropped: gauges.dropped.load(Ordering::Relaxed),
             bytes: gauges.bytes.load(Ordering::Relaxed),
             failed: gauges.failed.get().cloned(),
+            replayable: Some(recorder.is_replayable()),
+            lasts_seconds: recorder.lasts_seconds().filter(|_| gauges.failed.get().is_none()),
         })
     }
 }

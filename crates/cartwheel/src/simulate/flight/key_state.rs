@@ -62,10 +62,15 @@ impl RecordedKey {
     /// nothing yet.
     pub fn on_start(&mut self, store: StoreId) {
         if self.store.replace(store) != Some(store) {
-            *self = Self { store: Some(store), ..Self::new(self.key.clone()) };
+            self.forget();
         }
         self.pending.clear();
         self.is_doubtful |= self.unsynced.take().is_some();
+    }
+
+    /// Forgets the key's state, which may have changed unseen.
+    pub fn forget(&mut self) {
+        *self = Self { store: self.store, ..Self::new(self.key.clone()) };
     }
 
     pub fn is_durable(&self) -> bool {

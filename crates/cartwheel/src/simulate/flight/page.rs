@@ -12,6 +12,7 @@ pub(super) fn head(
     recordings: &Recordings,
     all: &[ReplayedBoot],
     merged: &MergedTrace,
+    history: Vec<(String, Vec<String>)>,
     since: Option<u64>,
     until: Option<u64>,
 ) -> PageHead {
@@ -19,6 +20,7 @@ pub(super) fn head(
     nodes.sort();
     let names = nodes.join(" ");
     let is_red = all.iter().any(ReplayedBoot::differs);
+    let is_checked = all.iter().any(ReplayedBoot::is_checked);
     let begins = format_wall_time(recordings.base_us);
     let until = until.map_or_else(|| "the end".to_owned(), seconds);
     let since = since.map_or_else(|| format!("the last {} before it", seconds(SHOWN_NS_DEFAULT)), seconds);
@@ -55,13 +57,13 @@ pub(super) fn head(
     });
     PageHead {
         title: format!("Flight of {names}"),
-        about: "Recorded by the nodes themselves and re-executed in the core; client requests are shown as the nodes received and \
+        about: "Recorded by the nodes themselves, and re-executed where possible; client requests are shown as the nodes received and \
          answered them."
             .into(),
         facts,
-        verdict: if is_red { "red" } else { "green" }.into(),
+        verdict: if is_red { "red" } else if is_checked { "green" } else { "not checked" }.into(),
         summary: totals(all.iter()),
-        findings: findings.map(|(title, lines)| (title.to_owned(), lines)).collect(),
+        findings: findings.map(|(title, lines)| (title.to_owned(), lines)).chain(history).collect(),
         counters: counters.collect(),
         ..PageHead::default()
     }

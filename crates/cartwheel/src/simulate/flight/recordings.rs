@@ -12,6 +12,7 @@ use cartwheel_core::time::{Instant, Now};
 use cartwheel_flight::{BootRecording, Item, Outcome, RecordingSet, Segment, re_execute};
 use cartwheel_sim::trace::{TraceFilter, TraceMerger};
 
+use super::history::History;
 use super::key_state::RecordedKey;
 
 /// How much time a report or trace covers if the user does not set its start.
@@ -60,6 +61,7 @@ impl PlacedBoot {
         &self,
         until: Option<Instant>,
         recorded_keys: &mut [RecordedKey],
+        history: &mut History<'_>,
         names: &mut BTreeMap<NodeId, String>,
         mut merger: Option<&mut TraceMerger>,
     ) -> (ReplayedBoot, Option<Node>) {
@@ -69,14 +71,27 @@ impl PlacedBoot {
         let node = origin.node;
         recorded_keys.iter_mut().for_each(|key| key.on_start(origin.store));
         if let Some(merger) = merger.as_deref_mut() {
-            merger.add_start(begins_ns, node, format!("starts, boot {} of its disk", origin.boot));
+            let what = if boot.birth.is_some() { "starts" } else { "its recording begins" };
+            merger.add_start(begins_ns, node, format!("{what}, boot {} of its disk", origin.boot));
         }
         let mut ends_ns = begins_ns;
         let mut sampled_ns = None;
+        let mut inputs_end_ns = 0;
+        let mut has_summaries = false;
         let (outcome, core) = re_execute(boot, until, &mut |step| {
             let at_ns = self.at_ns(step.now);
             ends_ns = at_ns;
+            if step.input.is_some() || step.node.is_some() {
+                inputs_end_ns = at_ns;
+            } else {
+                recorded_keys.iter_mut().for_each(RecordedKey::forget);
+            }
+            step.summaries.iter().for_each(|summary| history.add(at_ns, &origin.name, summary));
+            has_summaries |= !step.summaries.is_empty();
+            // Without re-execution, only a request's summary has its result.
+            let shows_summaries = has_summaries && step.node.is_none();
             let input = step.input.and_then(Input::traced);
+            let input = input.filter(|input| !(shows_summaries && matches!(**input, Input::Client(_))));
             for key in &mut *recorded_keys {
                 input.iter().for_each(|input| key.on_input(input));
                 step.outputs.iter().for_each(|output| key.on_output(output));
@@ -85,9 +100,16 @@ impl PlacedBoot {
             if let Some(merger) = merger.as_deref_mut().filter(|merger| merger.may_show(at_ns, MARGIN_NS)) {
                 input.iter().for_each(|input| merger.push_input(at_ns, node, input));
                 step.outputs.iter().for_each(|output| merger.push_output(at_ns, node, output));
-                if sampled_ns.is_none_or(|sampled| at_ns >= sampled + SAMPLE_INTERVAL_NS) {
+                for summary in step.summaries.iter().filter(|_| shows_summaries) {
+                    let began_ns = at_ns.saturating_sub(summary.took.as_nanos() as u64);
+                    let request = summary.is_request().then_some((began_ns, summary.text.is_empty()));
+                    merger.push_summary(at_ns, node, summary.key.as_slice(), summary.to_string(), request);
+                }
+                if let Some(core) = step.node
+                    && sampled_ns.is_none_or(|sampled| at_ns >= sampled + SAMPLE_INTERVAL_NS)
+                {
                     sampled_ns = Some(at_ns);
-                    let hints = step.node.map(|node| node.status().hints()).unwrap_or_default();
+                    let hints = core.status().hints();
                     let keys: u64 = hints.iter().map(|(_, total)| total.keys).sum();
                     merger.add_hints(at_ns, node, u32::try_from(keys).unwrap_or(u32::MAX));
                 }
@@ -95,6 +117,10 @@ impl PlacedBoot {
             ControlFlow::Continue(())
         });
         if let Some(merger) = merger {
+            if boot.birth.is_none() {
+                merger.add_unrecorded(node, 0..begins_ns);
+            }
+            merger.add_unrecorded(node, inputs_end_ns..ends_ns);
             merger.add_end(ends_ns, node, "its recording ends".into());
         }
         (ReplayedBoot { boot: boot.clone(), begins_ns, ends_ns, outcome }, core)
@@ -137,6 +163,11 @@ pub struct ReplayedBoot {
 }
 
 impl ReplayedBoot {
+    /// Returns whether any outputs were compared with the recording.
+    pub fn is_checked(&self) -> bool {
+        self.outcome.executed > 0 || self.differs()
+    }
+
     /// Returns whether the node behaved differently this time, or crashed although it had not crashed in the
     /// recording.
     pub fn differs(&self) -> bool {

@@ -26,6 +26,8 @@ pub(super) struct Situation {
     key: Option<KeyPlace>,
     nodes: Vec<NodeSituation>,
     boots: Vec<BootSummary>,
+    /// The title and the lines of each list of events.
+    history: Vec<(String, Vec<String>)>,
 }
 
 #[derive(Serialize)]
@@ -45,7 +47,8 @@ struct BootSummary {
     ends_ns: u64,
     inputs_read: u64,
     inputs_executed: u64,
-    outputs_equal: bool,
+    /// Whether the inputs that were re-executed gave the recorded outputs, or `None` if there are none.
+    outputs_equal: Option<bool>,
     notes: Vec<String>,
 }
 
@@ -57,6 +60,7 @@ impl Situation {
         asked_key: Option<&(&Key, BTreeMap<NodeId, &RecordedKey>)>,
         at_ns: u64,
         asked_node: Option<&str>,
+        history: &[(String, Vec<String>)],
     ) -> Result<Self, String> {
         let recorded = recordings.recorded_nodes();
         if let Some(node) = asked_node
@@ -84,11 +88,11 @@ impl Situation {
             ends_ns: replayed.ends_ns,
             inputs_read: replayed.outcome.read,
             inputs_executed: replayed.outcome.executed,
-            outputs_equal: !replayed.differs(),
+            outputs_equal: replayed.is_checked().then(|| !replayed.differs()),
             notes: replayed.outcome.notes.clone(),
         });
         let at = format_wall_time(recordings.base_us + at_ns / 1_000);
-        Ok(Self { at_ns, at, key, nodes, boots: boots.collect() })
+        Ok(Self { at_ns, at, key, nodes, boots: boots.collect(), history: history.to_vec() })
     }
 }
 
@@ -197,11 +201,14 @@ impl fmt::Display for Situation {
         for node in &self.nodes {
             write!(f, "\n{}", node.state)?;
             if self.key.is_some() && !node.key_was_seen {
-                writeln!(f, "    holds     unknown: this recording contains nothing about the key")?;
+                writeln!(f, "    holds     unknown: no re-executed input shows its current versions")?;
             }
             if let Some(unknown) = node.unknown {
                 writeln!(f, "    unknown   {unknown}")?;
             }
+        }
+        for (title, lines) in &self.history {
+            writeln!(f, "\n{title}\n    {}", lines.join("\n    "))?;
         }
         Ok(())
     }

@@ -37,6 +37,9 @@ pub(super) fn summary(recordings: &Recordings, all: &[ReplayedBoot]) -> String {
 pub(super) fn totals<'a>(boots: impl Iterator<Item = &'a ReplayedBoot> + Clone) -> String {
     let executed: u64 = boots.clone().map(|replayed| replayed.outcome.executed).sum();
     let read: u64 = boots.clone().map(|replayed| replayed.outcome.read).sum();
+    if !boots.clone().any(ReplayedBoot::is_checked) {
+        return format!("nothing re-executed, {read} inputs only read");
+    }
     let differ = boots.filter(|replayed| replayed.differs()).count();
     let equal = match differ {
         0 => "outputs equal".to_owned(),

@@ -17,6 +17,7 @@
  *   suspected: string[], recovering: number, handoff_open: number, disk: Disk | null,
  *   hints: { home: string, keys: number, bytes: number }[], memory: { bytes: number, limit_bytes: number } | null,
  *   peers: { name: string, clock: ClockOffset | null }[], certificates: { file: string, subject: string, days_left: number }[],
+ *   flight: { failed: string | null, replayable?: boolean, lasts_seconds?: number | null } | null,
  *   slow_requests: { limit_ms: number, total: number, latest: SlowRequest[] } }} NodeStatus
  * @typedef {{ count: number, us_median: number, us_99: number, us_100: number }} Latency
  * @typedef {{ status?: NodeStatus, latencies?: { get: Latency, put: Latency }, error?: string }} Summary

@@ -17,6 +17,7 @@ export function showTables(overview) {
   showDisks(overview);
   showTransfers(overview);
   showHints(overview);
+  show("flight", ...answered(overview).map(([name, status]) => element("p", {}, `${name}: ${recordingOf(status)}`)));
   showSlowRequests(overview);
 }
 
@@ -92,6 +93,16 @@ function showSlowRequests(overview) {
   latest.sort((a, b) => b.ended_at_ms - a.ended_at_ms);
   const rows = latest.slice(0, SLOW_ROWS_MAX).map((request) => [timeOfDay(request.ended_at_ms), request.name, request.operation, request.key, request.outcome, count(request.took_ms), waitsOf(request)]);
   show("slow", rows.length > 0 ? table(["UTC", "node", "request", "~key", "outcome", "#ms", "waited for"], rows) : none(overview));
+}
+
+/** @param {NodeStatus} status */
+function recordingOf({ flight }) {
+  if (!flight) return "off";
+  if (flight.failed) return `stopped: ${flight.failed}`;
+  if (typeof flight.replayable !== "boolean") return "on";
+  const minutes = Math.ceil((flight.lasts_seconds ?? 0) / 60);
+  const time = minutes < 120 ? counted(minutes, "minute") : counted(Math.round(minutes / 60), "hour");
+  return (flight.replayable ? "can be re-executed" : "keeps only summaries") + (minutes ? `, for about ${time}` : "");
 }
 
 /** Omits negligible waits, which only appear in the log. @param {SlowRequest} request */

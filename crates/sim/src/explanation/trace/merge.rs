@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::Hash;
+use std::ops::Range;
 
 use cartwheel_core::canonical::CanonicalBytes;
-use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::id::{CallId, NodeId, RequestId};
 use cartwheel_core::internal::{
     Input, Message, Output, StorageCompletion, StorageOp, StorageRequest, Update,
 };
@@ -61,6 +62,8 @@ pub struct TraceMerger {
     /// The updates that a node has sent to its disk and that the disk has not completed yet.
     updates: BTreeMap<(u32, Ticket), (Key, Update)>,
     downs: Vec<Downtime>,
+    /// The periods in which a node did not record the messages that it received.
+    unrecorded: Vec<(u32, Range<u64>)>,
     /// The time of the last known step of each node.
     last_ns: BTreeMap<u32, u64>,
     /// The hint counts that nodes reported: time, node and number of keys.
@@ -207,6 +210,41 @@ impl TraceMerger {
                 }
             }
         }
+    }
+
+    /// Adds a step of which only a description was recorded. If it ends a client request, `request` holds
+    /// the time at which that began, and whether it succeeded.
+    #[doc(hidden)]
+    pub fn push_summary(
+        &mut self,
+        at_ns: u64,
+        node: NodeId,
+        keys: &[Key],
+        text: String,
+        request: Option<(u64, bool)>,
+    ) {
+        let Some(node) = self.node_index(node).filter(|_| self.is_shown(at_ns, keys)) else { return };
+        if let (Some((began_ns, succeeded)), [key]) = (request, keys) {
+            let mut trace = RequestTrace {
+                request: RequestId(self.requests.len() as u128),
+                client: node,
+                key: key.clone(),
+                kind: "request",
+                began_ns,
+                attempts: Vec::new(),
+            };
+            trace.begin_attempt(node, began_ns);
+            trace.end_attempt(at_ns, succeeded, text.clone());
+            self.requests.push(trace);
+        }
+        let lane = if request.is_some() { Lane::Client(node) } else { Lane::Node(node) };
+        self.steps.push(Step { keys: keys.to_vec(), text, ..Step::new(at_ns, lane, StepKind::Note) });
+    }
+
+    /// Adds a period in which `node` recorded no messages, so that those sent to it do not count as lost.
+    #[doc(hidden)]
+    pub fn add_unrecorded(&mut self, node: NodeId, period_ns: Range<u64>) {
+        self.unrecorded.extend(self.node_index(node).map(|node| (node, period_ns)));
     }
 
     fn add_completion(&mut self, at: u64, node: u32, completion: &StorageCompletion) {
@@ -430,7 +468,9 @@ impl TraceMerger {
             let MessageOutcome::UnderWay(_) = message.outcome else {
                 continue;
             };
-            if to >= self.recorded {
+            let is_unrecorded =
+                self.unrecorded.iter().any(|(node, period)| *node == to && period.contains(&message.sent_ns));
+            if to >= self.recorded || is_unrecorded {
                 message.text = mark(&message.text, "whether it arrived is not known");
             } else if self.last_ns.get(&to).is_some_and(|last| *last > message.sent_ns + 1_000_000_000) {
                 message.outcome = MessageOutcome::Lost;
@@ -506,7 +546,7 @@ fn name_nodes(recording: &mut Recording, names: &BTreeMap<NodeId, String>) {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::id::{OpId, RequestId};
+    use cartwheel_core::id::OpId;
     use cartwheel_core::message::{LivenessMessage, ReplicaMessage};
     use cartwheel_core::version::Siblings;
     use cartwheel_core::{Answer, ClientError, ClientOp, ReadOptions};

@@ -75,7 +75,7 @@ export function drawCharts() {
       return peak;
     });
     const top = Math.max(1, ...values);
-    chart(title, caption, String(top), values.map((value) => value / top));
+    chart(title, points.length ? caption : "no data", String(top), values.map((value) => value / top));
   }
   levels("Siblings", `most versions of ${state.key || "any key"} on one node`, siblingsOverTime(run));
   levels("Hints", "total over all nodes and keys", run.samples);

@@ -18,7 +18,7 @@ pub struct PageHead {
     pub about: String,
     /// One line that identifies the run, such as its seed, trace digest and build.
     pub facts: String,
-    /// `green` or `red`.
+    /// `green` or `red`, or `not checked` for recordings that could not be re-executed.
     pub verdict: String,
     /// The verdict in one sentence, without the full stop.
     pub summary: String,

@@ -25,7 +25,8 @@ import { counted, duration, seconds } from "./words.js";
  */
 
 /** @param {string} prefix @param {{badge: Badge}} run */
-export const badge = (prefix, { badge: { passes, headline } }) =>
+export const badge = (prefix, { badge: { passes, label, headline } }) =>
+  label === "not checked" ? element("span", { class: "badge" }, headline) :
   element("span", { class: `badge ${passes ? "green" : "red"}` }, `${prefix}${passes ? "✓" : "✗"} ${headline}`);
 
 /** @param {Head} head */
@@ -44,7 +45,7 @@ export function showHead(head) {
   const expectations = head.expectations.filter(([what]) => !what.includes(" broken: ")).map(([what, holds]) => `${holds ? "✓" : "✗"} ${what}`);
   const findings = head.findings.flatMap(([title, lines]) => [element("p", {}, element("b", {}, title)), list(lines)]);
   byId("verdict").append(
-    element("h2", {}, "Verdict: ", element("b", { class: head.badge.passes ? "green" : "red" }, head.badge.label)),
+    element("h2", {}, "Verdict: ", element("b", { class: head.badge.passes ? "green" : head.verdict === "not checked" ? "" : "red" }, head.badge.label)),
     element("p", {}, `${head.summary.replace(/^all /, "All ")}.`),
     rulings.length ? folded("Guarantees", list(rulings), !hasCause && !isLesson(head)) : "",
     hasCause ? folded("All violations", element("div", {}, ...findings)) : element("div", {}, ...findings),
