@@ -16,7 +16,7 @@ from programs import BenchmarkError, cartwheel_binary, run, start
 PORT = 22198
 VALUE_BYTES = 10_000
 # Longer than a store waits before it counts as at rest.
-REST_SECONDS = 13
+REST_SECONDS = 25
 
 # Delays each block that a node reads, as if the operating system cached none.
 SLOW_DISK = """
@@ -72,12 +72,10 @@ class Store:
 
 
 def bytes_at_rest(node: Cluster) -> float:
-    def is_idle() -> bool:
-        before = written_bytes(node.pids)
-        time.sleep(REST_SECONDS)
-        return written_bytes(node.pids) - before < 1 << 20
-
-    seconds_until(is_idle)
+    history: list[int] = []
+    while len(history) <= REST_SECONDS or history[-1] - history[-REST_SECONDS] >= 1 << 20:
+        history.append(written_bytes(node.pids))
+        time.sleep(1)
     return node.metric("cartwheel_store_bytes")
 
 
