@@ -4,7 +4,9 @@
 //! [`Fate::Live`] if it has no objection to a write, and the write gets the lowest fate that any rule gives
 //! it.
 
-use crate::{Action, Change, History, Id, Seen, Times, Write};
+use std::collections::BTreeMap;
+
+use crate::{Action, Change, History, Id, Path, Seen, Times, Write};
 
 /// Whether a read of all replicas returns a write. The order is `Gone < Either < Live`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,9 +30,14 @@ impl Fate {
     }
 }
 
-/// A write that can remove or replace others, with what is needed to decide how far its effect reaches.
+/// One of the changes of a write, or `None` for a put or delete.
+pub(crate) type Part<'a> = Option<(&'a Path, &'a Change)>;
+
+/// A part of a write that can remove or replace others, with what is needed to decide how far its effect
+/// reaches.
 struct Remover<'a> {
     write: &'a Write,
+    part: Part<'a>,
     is_certain: bool,
     /// The data type changes that are concurrent with `write`.
     concurrent_changes: Vec<Id>,
@@ -41,22 +48,28 @@ struct Remover<'a> {
 }
 
 impl History {
-    /// Returns the fate of each write at time `now`, indexed by [`Id`].
-    pub fn fates(&self, now: &Times) -> Vec<Fate> {
+    /// Returns a function that gives the fate of each part of each write at time `now`.
+    pub(crate) fn fates(&self, now: &Times) -> impl Fn(Id, Part<'_>) -> Fate {
         let withdrawable = self.withdrawable();
         let by_expiry = self.fates_by_expiry(now, &withdrawable);
         let retries: Vec<Id> = self.ids().filter(|&id| self.writes[id].attempt > 0).collect();
         let superseded: Vec<bool> = self.ids().map(|id| self.is_superseded_change(id, &retries)).collect();
-        let removers = self.ids().filter(|&id| can_remove(&self.writes[id]));
-        let removers: Vec<Remover<'_>> =
-            removers.map(|id| self.remover(id, now, &superseded, &withdrawable)).collect();
-        let fate = |id: Id| {
+        let mut removers: BTreeMap<&[String], Vec<Remover<'_>>> = BTreeMap::new();
+        for (id, write) in self.writes.iter().enumerate() {
+            let parts = write.changes().filter(|(_, change)| can_remove(change)).map(Some);
+            for part in parts.chain((!write.is_change()).then_some(None)) {
+                let remover = self.remover(id, part, now, &superseded, &withdrawable);
+                removers.entry(path_of(part)).or_default().push(remover);
+            }
+        }
+        move |id, part| {
             let own = [by_expiry[id], Fate::of(self.writes[id].is_certain, true), self.fate_by_time(id)];
+            let path = path_of(part);
+            let enclosing = (0..=path.len()).filter_map(|length| removers.get(&path[..length])).flatten();
             let by_removers =
-                removers.iter().map(|remover| self.fate_by_remover(id, remover, withdrawable.contains(id)));
+                enclosing.map(|remover| self.fate_by_remover(id, part, remover, withdrawable.contains(id)));
             lowest(own.into_iter().chain(by_removers))
-        };
-        self.ids().map(fate).collect()
+        }
     }
 
     /// **A write removes only what its client had seen**, and that stays removed.
@@ -67,12 +80,11 @@ impl History {
     /// - Increments and grow-only elements cannot be told apart once merged, so they can survive along with
     ///   that change.
     /// - A data type that expires forgets its removes. A [withdrawn](Self::withdrawable) attempt counts as expired.
-    fn fate_by_remover(&self, id: Id, remover: &Remover<'_>, is_withdrawable: bool) -> Fate {
-        let write = &self.writes[id];
-        if !remover.write.seen.contains(id) || !removes(remover.write, write) {
+    fn fate_by_remover(&self, id: Id, part: Part<'_>, remover: &Remover<'_>, is_withdrawable: bool) -> Fate {
+        if !has_seen(remover.write, remover.part, id) || !removes(remover.part, part) {
             return Fate::Live;
         }
-        let can_be_carried = write.change().is_some_and(|(_, change)| {
+        let can_be_carried = part.is_some_and(|(_, change)| {
             remover.may_be_forgotten
                 || is_withdrawable
                 || matches!(change, Change::Count(_) | Change::Grow(_))
@@ -86,24 +98,32 @@ impl History {
         Fate::of(false, may_survive || is_cancelled || !remover.is_certain)
     }
 
-    fn remover(&self, id: Id, now: &Times, superseded: &[bool], withdrawable: &Seen) -> Remover<'_> {
+    fn remover<'a>(
+        &'a self,
+        id: Id,
+        part: Part<'a>,
+        now: &Times,
+        superseded: &[bool],
+        withdrawable: &Seen,
+    ) -> Remover<'a> {
         let write = &self.writes[id];
         let is_concurrent = |&other: &Id| {
-            let is_before = write.seen.contains(other) && write.base.contains(other);
+            let is_before = has_seen(write, part, other) && write.base.contains(other);
             let is_after = other == id || self.writes[other].base.contains(id);
-            !is_before && !is_after && !superseded[other] && self.writes[other].change().is_some()
+            !is_before && !is_after && !superseded[other] && self.writes[other].is_change()
         };
         // A delete is still remembered after later changes expire, but not after a plain value that replaced
         // it expires.
         let forgets = |other: &Write| {
-            other.has_expired(*now.end()) && (write.change().is_some() || other.action == Action::Put)
+            other.has_expired(*now.end()) && (write.is_change() || other.action == Action::Put)
         };
         let concurrent_changes = self.ids().filter(is_concurrent).collect();
         let deletes_write =
-            |&other: &Id| self.writes[other].change().is_none() && self.writes[other].seen.contains(id);
+            |&other: &Id| !self.writes[other].is_change() && self.writes[other].seen.contains(id);
         let deletes = self.ids().filter(deletes_write).collect();
         Remover {
             write,
+            part,
             is_certain: write.is_certain && !withdrawable.contains(id),
             concurrent_changes,
             deletes,
@@ -142,12 +162,12 @@ impl History {
             return fates;
         }
         for (fate, write) in fates.iter_mut().zip(&self.writes) {
-            *fate = if write.change().is_some() { Fate::Gone } else { fate_at(write, now) };
+            *fate = if write.is_change() { Fate::Gone } else { fate_at(write, now) };
         }
         self.renew(&self.ids().collect(), now, Fate::Live, &mut fates);
-        for id in self.ids().rev().filter(|&id| self.writes[id].change().is_some()) {
+        for id in self.ids().rev().filter(|&id| self.writes[id].is_change()) {
             let write = &self.writes[id];
-            let fate = fates[id].min(Fate::of(!withdrawable.contains(id), true));
+            let fate = fates[id].min(Fate::of(write.is_certain && !withdrawable.contains(id), true));
             self.renew(&write.base, &write.times, fate, &mut fates);
         }
         fates
@@ -169,7 +189,7 @@ impl History {
         let mut last = Vec::new();
         while let Some(id) = left.maximum() {
             left.remove(id);
-            if self.writes[id].change().is_some() {
+            if self.writes[id].is_change() {
                 left.difference_with(&self.writes[id].base);
                 last.push(id);
             }
@@ -182,14 +202,17 @@ impl History {
     /// Returns the fate of the request whose executions are `attempts`. If only some of them were removed,
     /// the request may or may not be returned. However, a numbered retry of a put supersedes its earlier
     /// attempts for as long as the key remembers that retry.
-    pub(crate) fn fate_of_request(&self, attempts: &[Id], fates: &[Fate]) -> Fate {
+    pub(crate) fn fate_of_request(&self, attempts: &[Id], fate_of: impl Fn(Id) -> Fate) -> Fate {
+        if let [only] = attempts {
+            return fate_of(*only);
+        }
         let retries_of = |id: Id| {
             let is_later = move |retry: &&Id| self.writes[**retry].attempt > self.writes[id].attempt;
             attempts.iter().filter(is_later).filter(|&&retry| self.writes[retry].action == Action::Put)
         };
-        let is_safe = |id: Id| fates[id] == Fate::Live;
+        let is_safe = |id: Id| fate_of(id) == Fate::Live;
         let may_be_shown = |id: Id| match retries_of(id).next() {
-            None => fates[id] != Fate::Gone && !self.is_superseded_change(id, attempts),
+            None => fate_of(id) != Fate::Gone && !self.is_superseded_change(id, attempts),
             Some(_) => {
                 !retries_of(id).any(|&retry| self.is_retry_remembered(retry, &self.writes_not_before(retry)))
             }
@@ -202,7 +225,7 @@ impl History {
     /// that finds an earlier attempt, because it only needs to record its number.
     pub(crate) fn withdrawable(&self) -> Seen {
         let mut found = Seen::with_capacity(self.writes.len());
-        let is_change = |id: &Id| self.writes[*id].change().is_some();
+        let is_change = |id: &Id| self.writes[*id].is_change();
         let has = |holder: Id, id: Id| holder == id || self.writes[holder].base.contains(id);
         for retry in self.ids().filter(is_change).filter(|&id| self.writes[id].attempt > 0) {
             let Write { name, attempt, .. } = self.writes[retry];
@@ -239,9 +262,9 @@ impl History {
                 && later.base.ones().eq(write.base.ones())
                 && self.is_retry_remembered(retry, &self.writes_not_before(retry))
         };
-        write.change().is_some()
+        write.is_change()
             && retries.iter().any(supersedes)
-            && !self.writes.iter().any(|other| other.change().is_some() && other.base.contains(id))
+            && !self.writes.iter().any(|other| other.is_change() && other.base.contains(id))
     }
 
     /// **A counter recognises a retry, within limits.**
@@ -299,14 +322,23 @@ fn fate_at(write: &Write, times: &Times) -> Fate {
     Fate::of(!write.has_expired(*times.end()), !write.has_expired(*times.start()))
 }
 
-fn can_remove(write: &Write) -> bool {
-    !matches!(write.change(), Some((_, Change::Add(_) | Change::Grow(_) | Change::Count(_))))
+fn path_of(part: Part<'_>) -> &[String] {
+    part.map_or(&[], |(path, _)| path)
 }
 
-/// Returns whether `remover` removes `write`, provided that its client had seen it.
-fn removes(remover: &Write, write: &Write) -> bool {
-    let Some((path, removal)) = remover.change() else { return true };
-    let Some((written, change)) = write.change() else { return false };
+fn can_remove(change: &Change) -> bool {
+    !matches!(change, Change::Add(_) | Change::Grow(_) | Change::Count(_))
+}
+
+/// An assignment has also seen the value that it was applied to.
+fn has_seen(write: &Write, part: Part<'_>, other: Id) -> bool {
+    write.seen.contains(other) || matches!(part, Some((_, Change::Assign(_)))) && write.base.contains(other)
+}
+
+/// Returns whether `remover` removes `part`, provided that its client had seen it.
+fn removes(remover: Part<'_>, part: Part<'_>) -> bool {
+    let Some((path, removal)) = remover else { return true };
+    let Some((written, change)) = part else { return false };
     match (removal, change) {
         (Change::RemoveField, _) => written.starts_with(path),
         (Change::Remove(removed), Change::Add(added)) => written == path && removed == added,

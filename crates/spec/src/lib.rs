@@ -59,6 +59,8 @@ pub enum Action {
     Delete,
     /// Updates one part of a data type.
     Change(Path, Change),
+    /// Updates several parts of a data type at once. The changes do not affect each other.
+    Changes(Vec<(Path, Change)>),
 }
 
 /// An update to one part of a data type. A flag is modelled as a set with one possible element.
@@ -94,7 +96,8 @@ pub struct Write {
     pub times: Times,
     /// When the write expires, if it has a time to live.
     pub expires: Option<Time>,
-    /// The writes that the client had seen. Only these can be replaced or removed by this write.
+    /// The writes that the client had seen. Only these can be replaced or removed by this write, except
+    /// that an assignment also replaces those in `base`.
     pub seen: Seen,
     /// For a [`Change`], the writes reflected in the value that the node applied it to. This can differ from
     /// `seen`, because the node may be ahead of or behind the client. For a put or delete, the same as
@@ -126,11 +129,17 @@ impl Write {
         Self { base: earlier.clone(), seen: earlier, ..self }
     }
 
-    fn change(&self) -> Option<(&Path, &Change)> {
-        match &self.action {
-            Action::Change(path, change) => Some((path, change)),
-            Action::Put | Action::Delete => None,
-        }
+    fn is_change(&self) -> bool {
+        !matches!(self.action, Action::Put | Action::Delete)
+    }
+
+    fn changes(&self) -> impl Iterator<Item = (&Path, &Change)> {
+        let (one, several) = match &self.action {
+            Action::Change(path, change) => (Some((path, change)), &[][..]),
+            Action::Changes(changes) => (None, &changes[..]),
+            Action::Put | Action::Delete => (None, &[][..]),
+        };
+        one.into_iter().chain(several.iter().map(|(path, change)| (path, change)))
     }
 
     /// Returns whether the write has expired at `time`.

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Action, Change, Fate, History, Id, Name, Path, Times};
+use crate::fate::Part;
+use crate::{Action, Change, Fate, History, Id, Name, Path, Seen, Times};
 
 /// With more optional increments than this, only the bounds of the sum are checked.
 const OPTIONAL_AMOUNTS_MAX: usize = 14;
@@ -61,127 +62,123 @@ pub enum Wrong {
 /// The writes that added one value, element or increment, grouped by request.
 type Requests = BTreeMap<Name, Vec<Id>>;
 
+/// The fate of each value or element, and the writes that added it.
+type Elements = BTreeMap<String, (Fate, Vec<Id>)>;
+
+/// The changes to one part of a data type.
+struct Field<'a> {
+    history: &'a History,
+    path: &'a Path,
+    changes: Vec<(Id, &'a Change)>,
+    fates: &'a dyn Fn(Id, Part<'_>) -> Fate,
+}
+
 impl History {
     /// Returns all differences between `reading`, taken at time `now`, and what the key must hold.
     pub fn check(&self, reading: &Reading, now: &Times) -> Vec<Mismatch> {
-        let fates = self.fates_with_registers(now);
-        let mut values: BTreeMap<String, Requests> = BTreeMap::new();
-        let mut elements: BTreeMap<&Path, BTreeMap<String, Requests>> = BTreeMap::new();
-        let mut counts: BTreeMap<&Path, Requests> = BTreeMap::new();
-        for (id, write) in self.writes.iter().enumerate() {
-            let requests = match &write.action {
-                Action::Put => values.entry(write.name.to_string()).or_default(),
-                Action::Change(path, Change::Add(text) | Change::Grow(text) | Change::Assign(text)) => {
-                    elements.entry(path).or_default().entry(text.clone()).or_default()
-                }
-                Action::Change(path, Change::Count(_)) => counts.entry(path).or_default(),
-                Action::Change(_, Change::Remove(_) | Change::RemoveField) | Action::Delete => continue,
-            };
-            requests.entry(write.name).or_default().push(id);
-        }
-
+        let fates = &self.fates(now);
+        let withdrawable = self.withdrawable();
+        let puts = self.requests(self.ids().filter(|&id| self.writes[id].action == Action::Put));
+        let values = puts.into_iter().map(|(name, attempts)| {
+            (name.to_string(), (self.fate_of_request(&attempts, |id| fates(id, None)), attempts))
+        });
         let shown_values = reading.values.iter().map(Name::to_string).collect();
-        let mut mismatches = self.check_elements(&Path::new(), &shown_values, values, &fates);
-        let written = elements.keys().chain(counts.keys()).copied();
-        let paths: BTreeSet<&Path> = reading.parts.keys().chain(written).collect();
-        for path in paths {
+        let mut mismatches = check_elements(&Path::new(), &shown_values, values.collect());
+        let mut by_path = self.changes_by_path();
+        for path in reading.parts.keys() {
+            by_path.entry(path).or_default();
+        }
+        for (path, changes) in by_path {
+            let field = Field { history: self, path, changes, fates };
             let shown = reading.parts.get(path).cloned().unwrap_or_default();
-            let added = elements.remove(path).unwrap_or_default();
-            mismatches.extend(self.check_elements(path, &shown.elements, added, &fates));
-            mismatches.extend(self.check_sum(
-                path,
-                shown.sum,
-                &counts.remove(path).unwrap_or_default(),
-                &fates,
-            ));
-            mismatches.extend(self.check_register_has_value(path, &shown.elements, now));
+            let assignments = field.assignments(&withdrawable);
+            mismatches.extend(check_elements(path, &shown.elements, field.elements(&assignments)));
+            mismatches.extend(field.check_sum(shown.sum));
+            mismatches.extend(check_register_has_value(path, &shown.elements, &assignments));
         }
         mismatches
     }
 
-    /// **A register returns the latest of its remaining assignments.**
-    fn fates_with_registers(&self, now: &Times) -> Vec<Fate> {
-        let fates = self.fates(now);
-        let left: Vec<Id> = self.assignments().filter(|&id| fates[id] != Fate::Gone).collect();
-        let mut result = fates.clone();
-        let withdrawable = self.withdrawable();
-        let as_rival = |id: Id| (id, fates[id].min(Fate::of(!withdrawable.contains(id), true)));
-        for &id in &left {
-            let rivals = left.iter().filter(|&&rival| self.path_of(rival) == self.path_of(id));
-            result[id] = fates[id].min(self.fate_among(id, rivals.copied().map(as_rival)));
+    /// Returns the fate of each element of a set or HyperLogLog at time `now`.
+    pub fn fates_of_elements(&self, now: &Times) -> BTreeMap<String, Fate> {
+        let path = &Path::new();
+        let changes = self.changes_by_path().remove(path).unwrap_or_default();
+        let elements = Field { history: self, path, changes, fates: &self.fates(now) }.elements(&[]);
+        elements.into_iter().map(|(element, (fate, _))| (element, fate)).collect()
+    }
+
+    fn changes_by_path(&self) -> BTreeMap<&Path, Vec<(Id, &Change)>> {
+        let mut by_path: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (id, write) in self.writes.iter().enumerate() {
+            write.changes().for_each(|(path, change)| by_path.entry(path).or_default().push((id, change)));
         }
-        result
+        by_path
     }
 
-    /// Any one of several near-simultaneous assignments may lose, but they cannot all lose.
-    fn check_register_has_value(
-        &self,
-        path: &Path,
-        shown: &BTreeSet<String>,
-        now: &Times,
-    ) -> Option<Mismatch> {
-        let mut writes: Vec<Id> = self.assignments().filter(|&id| self.path_of(id) == Some(path)).collect();
-        if writes.is_empty() || !shown.is_empty() {
-            return None;
+    fn requests(&self, writes: impl Iterator<Item = Id>) -> Requests {
+        let mut requests = Requests::new();
+        writes.for_each(|id| requests.entry(self.writes[id].name).or_default().push(id));
+        requests
+    }
+}
+
+impl Field<'_> {
+    fn fate(&self, id: Id, change: &Change) -> Fate {
+        (self.fates)(id, Some((self.path, change)))
+    }
+
+    /// Returns the assignments that may remain, each with its fate as a rival of the others.
+    fn assignments(&self, withdrawable: &Seen) -> Vec<(Id, Fate)> {
+        let all = self.changes.iter().filter(|(_, change)| matches!(change, Change::Assign(_)));
+        all.map(|&(id, change)| (id, self.fate(id, change).min(Fate::of(!withdrawable.contains(id), true))))
+            .filter(|(_, fate)| *fate != Fate::Gone)
+            .collect()
+    }
+
+    /// **An element is visible as long as any request that added it is. A register returns the latest of its
+    /// remaining `assignments`.**
+    fn elements(&self, assignments: &[(Id, Fate)]) -> Elements {
+        let mut added = BTreeMap::new();
+        for &(id, change) in &self.changes {
+            if let Change::Add(text) | Change::Grow(text) | Change::Assign(text) = change {
+                added.entry(text).or_insert((change, Vec::new())).1.push(id);
+            }
         }
-        let fates = self.fates(now);
-        let withdrawable = self.withdrawable();
-        writes.retain(|&id| fates[id] == Fate::Live && !withdrawable.contains(id));
-        let text = "shows none of the assigned values".into();
-        (!writes.is_empty()).then(|| Mismatch { wrong: Wrong::Lost, writes, path: path.clone(), text })
-    }
-
-    fn assignments(&self) -> impl Iterator<Item = Id> {
-        self.ids().filter(|&id| matches!(self.writes[id].change(), Some((_, Change::Assign(_)))))
-    }
-
-    fn path_of(&self, id: Id) -> Option<&Path> {
-        self.writes[id].change().map(|(path, _)| path)
-    }
-
-    /// **An element is visible as long as any request that added it is.**
-    fn check_elements(
-        &self,
-        path: &Path,
-        shown: &BTreeSet<String>,
-        mut added: BTreeMap<String, Requests>,
-        fates: &[Fate],
-    ) -> Vec<Mismatch> {
-        for element in shown {
-            added.entry(element.clone()).or_default();
+        let mut elements = Elements::new();
+        for (text, (change, writes)) in added {
+            let fate_of =
+                |id| self.fate(id, change).min(self.history.fate_among(id, assignments.iter().copied()));
+            let mut fate = Fate::Gone;
+            for attempts in self.history.requests(writes.iter().copied()).values().rev() {
+                if fate != Fate::Live {
+                    fate = fate.max(self.history.fate_of_request(attempts, fate_of));
+                }
+            }
+            elements.insert(text.clone(), (fate, writes));
         }
-        let check = |(element, requests): (String, Requests)| {
-            let fate = requests.values().map(|attempts| self.fate_of_request(attempts, fates)).max();
-            let (wrong, text) = match (fate, shown.contains(&element)) {
-                (Some(Fate::Live), false) => (Wrong::Lost, format!("lacks {element:?}")),
-                (Some(Fate::Gone), true) => (Wrong::Extra, format!("shows {element:?}, which must be gone")),
-                (None, true) => (Wrong::Extra, format!("shows {element:?}, which no known write has added")),
-                _ => return None,
-            };
-            Some(Mismatch {
-                wrong,
-                writes: requests.into_values().flatten().collect(),
-                path: path.clone(),
-                text,
-            })
-        };
-        added.into_iter().filter_map(check).collect()
+        elements
     }
 
     /// **A counter returns the sum of its increments.**
-    fn check_sum(&self, path: &Path, shown: i128, requests: &Requests, fates: &[Fate]) -> Option<Mismatch> {
+    fn check_sum(&self, shown: i128) -> Option<Mismatch> {
+        let mut increments = BTreeMap::new();
+        for &(id, change) in &self.changes {
+            if let Change::Count(amount) = change {
+                increments.entry(id).or_insert((change, 0)).1 += i128::from(*amount);
+            }
+        }
+        let requests = self.history.requests(increments.keys().copied());
         let mut required = 0;
         let mut optional = Vec::new();
         for attempts in requests.values() {
-            let Some((_, &Change::Count(amount))) = self.writes[attempts[0]].change() else { continue };
-            let amount = i128::from(amount);
-            match self.fate_of_request(attempts, fates) {
+            let (change, amount) = increments[&attempts[0]];
+            match self.history.fate_of_request(attempts, |id| self.fate(id, change)) {
                 Fate::Live => required += amount,
                 Fate::Either => optional.push(amount),
                 Fate::Gone => continue,
             }
-            optional
-                .extend(attempts[1..].iter().filter(|&&retry| self.may_count_again(retry)).map(|_| amount));
+            let recounts = attempts[1..].iter().filter(|&&retry| self.history.may_count_again(retry));
+            optional.extend(recounts.map(|_| amount));
         }
         if is_subset_sum(shown - required, &optional) {
             return None;
@@ -189,13 +186,48 @@ impl History {
         Some(Mismatch {
             wrong: if shown < required { Wrong::Lost } else { Wrong::Extra },
             writes: requests.values().flatten().copied().collect(),
-            path: path.clone(),
+            path: self.path.clone(),
             text: format!(
                 "shows {shown}, which is not {required} plus some of {} optional amounts",
                 optional.len()
             ),
         })
     }
+}
+
+fn check_elements(path: &Path, shown: &BTreeSet<String>, mut added: Elements) -> Vec<Mismatch> {
+    for element in shown {
+        added.entry(element.clone()).or_insert((Fate::Gone, Vec::new()));
+    }
+    let check = |(element, (fate, writes)): (String, (Fate, Vec<Id>))| {
+        let (wrong, text) = match (fate, shown.contains(&element)) {
+            _ if writes.is_empty() => {
+                (Wrong::Extra, format!("shows {element:?}, which no known write has added"))
+            }
+            (Fate::Live, false) => (Wrong::Lost, format!("lacks {element:?}")),
+            (Fate::Gone, true) => (Wrong::Extra, format!("shows {element:?}, which must be gone")),
+            _ => return None,
+        };
+        Some(Mismatch { wrong, writes, path: path.clone(), text })
+    };
+    added.into_iter().filter_map(check).collect()
+}
+
+/// Any one of several near-simultaneous assignments may lose, but they cannot all lose.
+fn check_register_has_value(
+    path: &Path,
+    shown: &BTreeSet<String>,
+    assignments: &[(Id, Fate)],
+) -> Option<Mismatch> {
+    let live = assignments.iter().filter(|(_, fate)| *fate == Fate::Live);
+    let writes: Vec<Id> = live.map(|(id, _)| *id).collect();
+    let text = "shows none of the assigned values".into();
+    (shown.is_empty() && !writes.is_empty()).then(|| Mismatch {
+        wrong: Wrong::Lost,
+        writes,
+        path: path.clone(),
+        text,
+    })
 }
 
 fn is_subset_sum(sum: i128, amounts: &[i128]) -> bool {

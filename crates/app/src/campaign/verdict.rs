@@ -52,7 +52,12 @@ fn symptom(report: &Report) -> Option<Symptom> {
     let guarantees = Guarantee::ALL.map(Symptom::Guarantee);
     let promises = PROMISES.map(|(promise, _)| Symptom::Broken(promise));
     let ends = [Symptom::Diverged, Symptom::HintsLeft, Symptom::Unfinished, Symptom::LostWrite];
-    loss.into_iter().chain(guarantees).chain(promises).chain(ends).find(|symptom| symptom.is_in(report))
+    loss.into_iter()
+        .chain([Symptom::Broken(Promise::CodecTruth)])
+        .chain(guarantees)
+        .chain(promises)
+        .chain(ends)
+        .find(|symptom| symptom.is_in(report))
 }
 
 pub fn cause(outcome: &Outcome) -> String {

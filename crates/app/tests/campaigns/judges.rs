@@ -126,6 +126,18 @@ fn unusual_requests_are_checked_and_pass() {
     }
 }
 
+#[test]
+fn a_retry_whose_id_the_counter_may_forget_is_not_blamed_on_the_store() {
+    let app = App::new(|| ()).bucket_type("t", &of_type("counter")).visit("like", async |v, ()| {
+        v.client().bucket_type("t").bucket("b").counter("k").increment(1).store().await.map(drop)
+    });
+    let rest = "counter_names_max = 1\nretries_remembered_max = 1\nputs_remembered_max = 1\n\
+                request_timeout = '200ms'\nreplica_timeout = '50ms'\n\
+                [[fault]]\ndrop_acks = { at = '500ms', lasts = '1s', from = [1, 2, 3, 4], to = [1, 2] }";
+    let summary = fuzz(app, rest, 2).unwrap().to_string();
+    assert!(summary.contains("Merged"), "{summary}");
+}
+
 fn four_seconds(directory: &TempDir, rest: &str) -> PathBuf {
     let path = scenario(directory, rest);
     std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace("'2s'", "'4s'")).unwrap();

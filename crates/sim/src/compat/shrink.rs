@@ -73,7 +73,7 @@ impl ScenarioFile {
 }
 
 frozen_enum! {
-    /// The ways in which a run can violate an invariant, most serious first. [`Failure`] also covers newer
+    /// The ways in which a run can violate an invariant. [`Failure`] also covers newer
     /// invariants.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Symptom for open::Symptom {
@@ -96,7 +96,7 @@ frozen_enum! {
 impl Symptom {
     /// Returns the most serious symptom in `report` that this type can represent.
     pub fn of(report: &Report) -> Option<Self> {
-        open::Symptom::all().into_iter().filter(|symptom| symptom.is_in(report)).find_map(Self::from_open)
+        open::Symptom::all_in(report).find_map(Self::from_open)
     }
 
     /// Returns whether `report` has this symptom. Lost writes and diverged keys count only above the

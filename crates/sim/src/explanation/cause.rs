@@ -3,7 +3,7 @@
 //! The *chain* starts from the violation that is most visible to a client and walks back through the
 //! recording: from a missing write to the event that removed each of its copies, from a missing reply to the
 //! fault that blocked it. A rule states only what the recording shows, and knows nothing about planted bugs.
-//! If it does not find the event it is looking for, the chain ends there.
+//! If it does not find the event it is looking for, the chain ends with the last events of the key.
 //!
 //! The last sentence comes from additional runs: [`Suspects`] removes faults and counts the seeds that still
 //! fail.
@@ -14,6 +14,7 @@ mod custody;
 mod deletes;
 mod dots;
 mod failed_requests;
+mod last_events;
 mod ledger;
 mod listings;
 mod members;
@@ -37,11 +38,11 @@ use serde::Serialize;
 
 pub use self::suspects::{Effort, Suspects};
 use self::trail::{Event, Trail};
-use super::report::{CONVERGE, Guarantee, Report, Service};
+use super::report::{CONVERGE, Report};
 use super::trace::Recording;
 use super::words::join;
 use crate::internal::shrink::{Failure, Symptom};
-use crate::internal::{Fault, Observers, Promise, Scenario};
+use crate::internal::{Fault, Observers, Scenario};
 use crate::scenario::Span;
 
 const CHAIN_MAX: usize = 5;
@@ -61,6 +62,9 @@ pub struct Cause {
     faults: Vec<Fault>,
     #[serde(skip)]
     is_incomplete: bool,
+    /// The number of sentences at the end of an incomplete chain that only quote events.
+    #[serde(skip)]
+    quotes: usize,
     /// Whether the scenario has `disk.slow`, which the additional runs never remove.
     #[serde(skip)]
     has_slow_disks: bool,
@@ -130,46 +134,15 @@ fn rule(violation: &Violation) -> Rule {
     }
 }
 
-/// A chain starts from the first of these that a run shows. They are ordered from what clients see to what
-/// only oracles see.
-const CHAIN_STARTS: [Symptom; 14] = [
-    Symptom::LostWrite,
-    Symptom::Broken(Promise::NoResurrect),
-    Symptom::Broken(Promise::OncePerRequest),
-    Symptom::Broken(Promise::DotUnique),
-    Symptom::Broken(Promise::ClockMonotone),
-    Symptom::Broken(Promise::SiblingBound),
-    Symptom::Broken(Promise::HandoffSafe),
-    Symptom::Broken(Promise::Regular),
-    Symptom::Broken(Promise::QuorumTruth),
-    Symptom::Broken(Promise::HintLive),
-    Symptom::Broken(Promise::Placement),
-    Symptom::Broken(Promise::RingConverge),
-    Symptom::Broken(Promise::Merged),
-    Symptom::Diverged,
-];
-
 /// Returns the symptom that a run's cause explains. Write losses that the scenario expects have the lowest
 /// priority.
 pub fn symptom(report: &Report) -> Option<Symptom> {
-    unexpected_symptom(report).or((report.lost_writes > 0).then_some(Symptom::LostWrite))
+    Symptom::of(report).or((report.lost_writes > 0).then_some(Symptom::LostWrite))
 }
 
-fn unexpected_symptom(report: &Report) -> Option<Symptom> {
-    // A collapse also delays hints and repairs, but what clients see is the failed requests.
-    let has_collapsed =
-        report.judgement.service.get(&Service::Recovers).is_some_and(|ruling| ruling.violations() > 0);
-    if has_collapsed && !Symptom::LostWrite.is_in(report) {
-        return Some(Symptom::Guarantee(Guarantee::Writable));
-    }
-    let mut first = CHAIN_STARTS.into_iter().chain(Guarantee::ALL.map(Symptom::Guarantee));
-    first.find(|symptom| symptom.is_in(report)).or_else(|| Symptom::of(report))
-}
-
-/// Returns the failure that a run's cause explains.
-fn failure(report: &Report) -> Option<Failure> {
-    let unexpected = unexpected_symptom(report).map(Failure::Symptom).or_else(|| Failure::of(report));
-    unexpected.or_else(|| symptom(report).map(Failure::Symptom))
+/// Returns the failure that a run's verdict and cause describe.
+pub(crate) fn failure(report: &Report) -> Option<Failure> {
+    Failure::of(report).or_else(|| symptom(report).map(Failure::Symptom))
 }
 
 /// Returns whether a run shows `symptom`, even if its scenario expects it.
@@ -295,7 +268,7 @@ impl Cause {
         let is_at_end = violation.at_ns.is_none_or(|at_ns| at_ns >= trail.report.simulated_ns);
         if !(is_whole || is_at_end && settling::out_of_time(trail, &mut cause).is_some()) {
             cause.sentences.truncate(CHAIN_MAX - 1);
-            cause.say("The chain ends here: Cartwheel has no rule that finds what led to this");
+            last_events::quote(trail, &mut cause);
         }
         cause.sentences.truncate(CHAIN_MAX);
         cause
@@ -309,9 +282,10 @@ impl Cause {
     /// Returns whether both chains are the same. The first sentence can count failures elsewhere in the run,
     /// so it is ignored unless it is the only one.
     fn has_same_chain(&self, other: &Self) -> bool {
-        let skipped = usize::from(self.sentences.len() > 1);
-        let [own, others] =
-            [self, other].map(|cause| cause.sentences.iter().skip(skipped).map(|sentence| &sentence.text));
+        let [own, others] = [self, other].map(|cause| {
+            let chain = &cause.sentences[..cause.sentences.len() - cause.quotes];
+            chain.iter().skip(usize::from(chain.len() > 1)).map(|sentence| &sentence.text)
+        });
         self.key == other.key && own.eq(others)
     }
 

@@ -37,3 +37,26 @@ pub fn counted(number: usize, noun: &str) -> String {
 pub fn plural(number: u64, one: &str, many: &str) -> String {
     format!("{number} {}", if number == 1 { one } else { many })
 }
+
+/// Formats `value` with `Debug`, but shows each list of printable bytes as a string. The names of buckets,
+/// types and properties are such lists.
+pub fn readable(value: &impl std::fmt::Debug) -> String {
+    let as_name = |piece: &str| {
+        let (list, rest) = piece.split_once(']')?;
+        let bytes: Vec<u8> = list.split(", ").map(str::parse).collect::<Result<_, _>>().ok()?;
+        let name = String::from_utf8(bytes).ok().filter(|name| !name.contains(char::is_control))?;
+        Some(format!("{name:?}{rest}"))
+    };
+    let text = format!("{value:?}");
+    let mut pieces = text.split('[');
+    let start = pieces.next().unwrap_or_default().to_owned();
+    pieces.fold(start, |all, piece| all + &as_name(piece).unwrap_or_else(|| format!("[{piece}")))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn names_are_strings_and_other_lists_stay_lists() {
+        assert_eq!(super::readable(&[&b"carts"[..], &[1, 2], &[]]), r#"["carts", [1, 2], []]"#);
+    }
+}

@@ -10,7 +10,7 @@ mod cancels;
 mod change_log;
 mod client_view;
 mod cluster_snapshot;
-mod codecs;
+pub(crate) mod codecs;
 mod contexts;
 mod copies;
 mod data_types;
@@ -243,7 +243,7 @@ impl Oracle {
         self.listing.on_crash(id);
         self.listing.on_disk_changed(snapshot, id);
         self.local_reads.retain(|(reader, _), _| *reader != id);
-        self.check_trees(snapshot, node, "after a crash");
+        self.check_trees(snapshot, node, "after it stopped");
     }
 
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterSpec, KindSpec, Probability, RequestMix, ScenarioError, Span};
+use super::{KindSpec, Probability, RequestMix, ScenarioError, Span};
 use crate::internal::{ExpectSpec, Scenario};
 
 /// The timeouts and limits, which default to those of a real node. Background work keeps the simulator's pace,
@@ -42,15 +42,6 @@ pub struct AppVisit {
     /// The seed for the visit's random numbers.
     #[serde(default)]
     pub seed: u32,
-}
-
-impl ClusterSpec {
-    /// Returns the defaults for applications.
-    pub(crate) fn of_application(nodes: u32) -> Self {
-        let mut cluster = Self::of(nodes);
-        cluster.adopt_real(|key| REAL_KEYS.contains(&key));
-        cluster
-    }
 }
 
 impl Scenario {

@@ -123,7 +123,7 @@ impl Promise {
                 "A node gave a write a wrong version number, so other nodes can mistake it for an older write and lose it"
             }
             Self::OncePerRequest => "One write of a client was stored as two",
-            Self::DurableAck => "A node acknowledged a write that it would have lost in a crash",
+            Self::DurableAck => "A node did not durably keep what it had acknowledged",
             Self::QuorumTruth => {
                 "A response or a reply was not backed by the nodes and the data that it required"
             }

@@ -6,8 +6,8 @@
 //!
 //! Then the steps in `shrink/steps.rs` try to remove or simplify everything, largest parts first, until no
 //! step succeeds. A smaller candidate replaces the scenario only if it fails like the original run, has the
-//! same kind of cause, and stays within the fault budget. N, R and W never change. If the scenario has a
-//! planted bug, the candidate must also pass without the bug.
+//! same key and kind of cause, and stays within the fault budget. N, R and W never change. If the scenario has
+//! a planted bug, the candidate must also pass without the bug.
 //!
 //! Some failures depend on a coincidence that any change to the ring or the timing destroys. Such candidates
 //! are run with more and more seeds while the scenario is still too large for a person to read. The number of
@@ -18,6 +18,7 @@ mod aimed;
 pub mod application;
 mod ddmin;
 mod failure;
+mod settings;
 mod steps;
 mod symptom;
 
@@ -57,11 +58,19 @@ impl Scenario {
         explicit.expect = expectations_of_smaller_runs(&self.expect, failure);
         let check = failure.check(&report);
         let mechanism = self.chain(&report)?.mechanism;
+        // An exceeded limit concerns all keys.
+        let key_in = |report: &Report| match failure {
+            Failure::StaleReads | Failure::LowAvailability => None,
+            _ => failure.violations(report).next()?.key.clone(),
+        };
+        let key = key_in(&report);
         let needs_bug = self.bug().is_some() && explicit.is_green_without_bug(seed);
         let mut trial = |candidate: &Scenario, seed| {
             let candidate = candidate.clone().into_variant();
             let report = candidate.run(seed);
-            let fails = failure.is_in(&report) && failure.check(&report) == check;
+            let fails = Failure::of(&report) == Some(failure)
+                && failure.check(&report) == check
+                && key_in(&report) == key;
             let fails = fails && candidate.chain(&report).is_some_and(|cause| cause.mechanism == mechanism);
             (fails && (!needs_bug || candidate.is_green_without_bug(seed)), report)
         };

@@ -18,6 +18,7 @@ use self::outages::LinkOutages;
 pub(super) use self::pending_requests::PendingRequests;
 pub(super) use self::segments::{RETRANSMISSION_NS, Segment};
 use crate::explanation::trace::message_size;
+use crate::explanation::trace::recording::Holdup;
 use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
@@ -59,6 +60,8 @@ pub struct Network {
     pub lost: u64,
     pub duplicated: u64,
     pub delayed: u64,
+    /// What held up the last message, for the recorder.
+    pub last_holdup: Holdup,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,6 +120,7 @@ impl Network {
             lost: 0,
             duplicated: 0,
             delayed: 0,
+            last_holdup: Holdup::default(),
         }
     }
 
@@ -183,7 +187,8 @@ impl Network {
         let faults = self.faults.get(&(from, to)).map_or(&[][..], Vec::as_slice);
         let is_dropped = faults.iter().any(|fault| fault.drops(leg));
         let slowness = faults.iter().map(|fault| fault.slowness()).max().unwrap_or(1);
-        let late_by = late_by + faults.iter().map(|fault| fault.lateness(draw)).sum::<u64>();
+        let late_ns: u64 = faults.iter().map(|fault| fault.lateness(draw)).sum();
+        let late_by = late_by + late_ns;
         if is_dropped || (is_lost && !self.is_healed) {
             self.lost += 1;
             if !is_dropped && is_of_request {
@@ -199,7 +204,9 @@ impl Network {
             self.bandwidth_kib((from, to)).map_or(0, |kib| self.transmit(now_ns, (from, to), bytes(), kib));
         let mut first = first.saturating_mul(slowness).saturating_add(late_by).saturating_add(queued_ns);
         let mut second = second.saturating_mul(slowness);
+        self.last_holdup = Holdup { late_ns, queued_ns };
         if let Some(last_ns) = self.last_arrival_ns.get_mut(from.position() * self.nodes + to.position()) {
+            self.last_holdup.late_ns += last_ns.saturating_sub(now_ns).saturating_sub(first);
             first = first.max(last_ns.saturating_sub(now_ns));
             second = first;
             *last_ns = now_ns.saturating_add(first);

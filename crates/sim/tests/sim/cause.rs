@@ -5,6 +5,7 @@ use std::path::Path;
 
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::cause::{Cause, Effort};
+use cartwheel_sim::internal::shrink::Failure;
 use cartwheel_sim::internal::{Scenario, swarm};
 use cartwheel_sim::report::{Exemption, ViolationKind};
 use cartwheel_sim::trace::{Format, Recording};
@@ -282,4 +283,54 @@ fn listing_the_random_faults_does_not_change_a_run() {
             "{seed}"
         );
     }
+}
+
+fn chain(scenario: &Scenario, report: &Report) -> Cause {
+    scenario.explain(report, &Effort { seeds: Some(0), ..EFFORT }).unwrap()
+}
+
+#[test]
+fn a_link_fault_is_named_only_if_it_made_the_write_late() {
+    let links = "from = [1, 2, 3], to = [1, 2, 3]";
+    for (latency, fault, is_named) in [
+        ("300ms", format!("kind = 'late_link', percent = 1, by = '1s', {links}"), false),
+        ("300ms", format!("kind = 'late_link', percent = 100, by = '1us', {links}"), false),
+        ("300ms", format!("kind = 'narrow_link', kib = 100000, {links}"), false),
+        ("1ms", format!("kind = 'late_link', percent = 100, by = '1s', {links}"), true),
+        ("1ms", format!("kind = 'narrow_link', kib = 1, {links}"), true),
+    ] {
+        let text = format!(
+            "duration = '1s'\ncluster = {{ nodes = 3, r = 1, w = 1 }}\nnetwork.write = '{latency}'\n\
+             workload.cart = {{ clients = 2, carts = 1, think = '100ms' }}\nexpect.stale_reads_max = 0\n\
+             fault = [{{ at = '1ms', {fault} }}]"
+        );
+        let scenario: Scenario = text.parse().unwrap();
+        let cause = chain(&scenario, &scenario.run(1)).to_string();
+        assert_eq!(cause.contains("the fault at"), is_named, "{fault}: {cause}");
+    }
+}
+
+#[test]
+fn the_verdict_the_summary_and_the_cause_concern_one_check_and_key() {
+    let text = "duration = '1s'\ncluster = { nodes = 3, partitions = 8 }\n\
+                workload.cart = { carts = 4, delete = 0.2, think = '50ms' }\nexpect.lost_writes_max = 1000\n\
+                fault = [{ wipe_key = { at = '500ms', node = 1, carts = [0, 1, 2, 3] } }]";
+    let scenario = Scenario { flaw: "amnesia-reuses-actor".parse().ok(), ..text.parse().unwrap() };
+    for seed in 0..4 {
+        let report = scenario.run(seed);
+        let failure = Failure::of(&report).unwrap();
+        let key = chain(&scenario, &report).key.unwrap();
+        assert!(failure.summary(&report).contains(&key), "{key}: {}", failure.summary(&report));
+        assert!(report.to_string().contains(&format!("({},", failure.check(&report))), "{report}");
+    }
+}
+
+#[test]
+fn a_chain_without_a_rule_ends_with_the_last_events_of_its_key() {
+    let (mut report, recording) = planted("amnesia-reuses-actor").run_recorded(1);
+    report.judgement.violations.iter_mut().for_each(|violation| violation.kind = ViolationKind::Other);
+    let cause = Cause::of_recording(&report, &recording).unwrap();
+    assert!(cause.sentences[1].text.starts_with("The last events of carts/cart-0"), "{cause}");
+    assert_eq!(cause.sentences.len(), 4);
+    check_events("no rule", &cause, &recording);
 }

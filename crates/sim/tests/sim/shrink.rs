@@ -105,3 +105,25 @@ fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {
         assert!(says.iter().all(|words| cause.contains(words)), "{name}: {cause}");
     }
 }
+
+#[test]
+fn a_shrunk_file_has_the_original_key_and_only_the_settings_that_it_needs() {
+    let needless = [
+        "cluster.suspect_after = 4",
+        "cluster.counter_names_max = 2",
+        "cluster.reuses_names = true",
+        "network.connections = true",
+        "network.peer_queue_max = 500",
+        "workload.value_bytes = 100",
+    ];
+    let needed = "duration = '200ms'\ncluster.nodes = 3\ncluster.last_write_wins = true\n\
+                  workload.cart = { clients = 4, carts = 2, think = '20ms' }\n";
+    let scenario: Scenario = (needed.to_owned() + &needless.join("\n")).parse().unwrap();
+    let shrunk = scenario.shrink_failure(1, &|| true).unwrap();
+    let file = shrunk.scenario.to_file();
+    assert!(file.contains("last_write_wins"), "{file}");
+    assert!(!needless.iter().any(|line| file.contains(line.split_once('.').unwrap().1)), "{file}");
+    let [before, after] = [scenario.run(1), shrunk.report]
+        .map(|report| shrunk.failure.violations(&report).next().unwrap().key.clone());
+    assert_eq!(before, after);
+}

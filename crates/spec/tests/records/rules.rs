@@ -139,3 +139,25 @@ fn a_retried_assignment_must_stay_although_its_first_attempt_may_be_withdrawn() 
     assert!(allows(history, &["milk"], 0));
     assert!(!allows(history, &[], 0));
 }
+
+#[test]
+fn only_a_change_that_certainly_took_effect_must_renew_a_value() {
+    for is_certain in [true, false] {
+        let history = &mut History::default();
+        let first = change(history, Change::Count(1), &[], Some(2));
+        let renewal = Action::Change(Vec::new(), Change::Count(0));
+        write(history, renewal, &[first], |write| write.is_certain = is_certain);
+        assert!(allows(history, &[], 1));
+        assert_eq!(allows(history, &[], 0), !is_certain);
+    }
+}
+
+#[test]
+fn each_change_of_a_write_has_its_own_fate() {
+    let history = &mut History::default();
+    let adds = ["milk", "tea"].map(|element| (Vec::new(), Change::Add(element.into())));
+    let both = write(history, Action::Changes(adds.into()), &[], |_| {});
+    change(history, Change::Remove("milk".into()), &[both], None);
+    assert!(allows(history, &["tea"], 0));
+    assert!(!allows(history, &["milk", "tea"], 0) && !allows(history, &[], 0));
+}

@@ -9,7 +9,7 @@ use cartwheel_core::internal::{Limits, Record, Stamp, Update};
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
-use cartwheel_spec::{Action, Change, History, Seen};
+use cartwheel_spec::{Action, History, Seen};
 
 use crate::steps::{CLIENTS, Ending, FALLBACK, HOMES, Setup, Source, Step, Subject, What};
 use crate::{growth, reading, requests};
@@ -228,9 +228,6 @@ impl World {
         if is_change {
             write.base = knows.clone();
             write.seen = seen.unwrap_or_else(|| knows.clone());
-            if matches!(request.action, Action::Change(_, Change::Assign(_))) {
-                write.seen.union_with(knows);
-            }
         } else {
             write = write.after(seen.unwrap_or_default());
             knows.union_with(&write.seen);

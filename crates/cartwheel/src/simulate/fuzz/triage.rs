@@ -87,6 +87,8 @@ impl<'a> Triage<'a> {
         let share = self.triage_left / groups_left;
         failure.why = match &small {
             Some(small) => self.args.why.explain_within(&small.run.scenario, &small.run.report, share / 2),
+            // The only thing to explain would be a loss that the scenario expects.
+            None if cartwheel_sim::shrink::Failure::of(report).is_none() => None,
             None => self.args.why.explain_within(&scenario, report, share / 2),
         };
         let time = share.saturating_sub(began.elapsed());

@@ -118,7 +118,7 @@ pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Opti
         // A crash after the message was sent does not explain why it is late.
         return down_or_paused(trail, to, end)
             .filter(|obstacle| obstacle.kind == Kind::Paused || obstacle.event.index < sent.index)
-            .or_else(|| found(Kind::InFlight, sent, delay(trail, sent)));
+            .or_else(|| found(Kind::InFlight, sent, delay(trail, sent, sent, end)));
     };
     if arrival.what == StepKind::Unheard {
         return down_or_paused(trail, to, arrival);
@@ -145,7 +145,8 @@ pub fn of_message<'a>(trail: &'a Trail, sent: &'a Event, end: &'a Event) -> Opti
         return found(Kind::ReplyLost, reply, cut(trail, reply, |ends| ends == (to, from)));
     }
     let is_late = trail.arrival(reply, end).is_none();
-    found(Kind::ReplyInFlight, reply, delay(trail, reply).or_else(|| delay(trail, sent))).filter(|_| is_late)
+    let fault = delay(trail, reply, reply, end).or_else(|| delay(trail, sent, reply, end));
+    found(Kind::ReplyInFlight, reply, fault).filter(|_| is_late)
 }
 
 /// Returns why `from` could not reach `to` at `now`, or believed that it could not.
@@ -301,17 +302,35 @@ pub fn cut<'a>(trail: &'a Trail, now: &Event, is_wanted: impl Fn((Lane, Lane)) -
     })
 }
 
-/// Returns the fault that delays the message `sent`.
-fn delay<'a>(trail: &'a Trail, sent: &Event) -> Option<&'a Event> {
+/// Returns the fault that delayed the message `sent`, if that accounts for half of its time in flight, or if
+/// the message `awaited` would otherwise have arrived by `end`.
+fn delay<'a>(trail: &'a Trail, sent: &Event, awaited: &Event, end: &Event) -> Option<&'a Event> {
     let Lane::Node(one) = sent.lane else { return None };
     let Some(Lane::Node(other)) = sent.peer() else { return None };
-    trail.lasting_fault(sent, |fault| match fault {
-        Fault::SlowNode { node, .. } => [one + 1, other + 1].contains(node),
-        Fault::LateLink { from, to, .. } | Fault::NarrowLink { from, to, .. } => {
-            from.contains(&(one + 1)) && to.contains(&(other + 1))
+    let last = trail.events.last()?;
+    let arrival_ns = |message| trail.arrival(message, last).unwrap_or(last).at_ns;
+    let took_ns = arrival_ns(sent) - sent.at_ns;
+    let decisive_ns = arrival_ns(awaited).saturating_sub(end.at_ns).min(took_ns / 2).max(1);
+    let is_on_link = |from: &[u32], to: &[u32]| from.contains(&(one + 1)) && to.contains(&(other + 1));
+    // A connection delays bytes rather than messages, so only an upper estimate is known.
+    let added_ns = |fault: &Fault| match fault {
+        Fault::SlowNode { node, factor, .. } if [one + 1, other + 1].contains(node) => {
+            took_ns - took_ns / u64::from(*factor)
         }
-        _ => false,
-    })
+        Fault::LateLink { from, to, by, .. } if is_on_link(from, to) => {
+            let late_ns = if trail.has_connections { took_ns } else { sent.holdup().late_ns };
+            late_ns.min(by.ns().saturating_mul(10))
+        }
+        Fault::NarrowLink { from, to, .. } if is_on_link(from, to) => {
+            if trail.has_connections {
+                took_ns
+            } else {
+                sent.holdup().queued_ns
+            }
+        }
+        _ => 0,
+    };
+    trail.lasting_fault(sent, |fault| added_ns(fault) >= decisive_ns)
 }
 
 fn is_read(request: &Event) -> bool {

@@ -17,7 +17,7 @@ use serde_json::Value as Json;
 use super::fields::{Field, Fields};
 use super::recording::{Lane, MessageKind, MessageOutcome, MessagePurpose, MessageTrace, StepKind};
 use super::{datatype, fields};
-use crate::explanation::words::join;
+use crate::explanation::words::{join, readable};
 use crate::internal::Fault;
 use crate::simulator::message_role::{Role, classify};
 use crate::simulator::workload::Truth;
@@ -295,7 +295,7 @@ pub fn fault(fault: &Fault) -> String {
 
 /// Formats `what` with `Debug`, truncating long output.
 fn debug<W: std::fmt::Debug>(what: &W) -> String {
-    let text = format!("{what:?}");
+    let text = readable(what);
     match text.char_indices().nth(DEBUG_CHARS_MAX) {
         Some((at, _)) => format!("{}...", &text[..at]),
         None => text,

@@ -130,6 +130,16 @@ pub(crate) struct Step {
 pub(crate) enum Detail {
     Record(Box<RecordChange>),
     Arrival(Arrival),
+    Holdup(Holdup),
+}
+
+/// The parts of a message's delay that link faults can cause.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Holdup {
+    /// The time added by `late_link`, or spent behind other messages on an ordered link.
+    pub late_ns: u64,
+    /// The time added by a limited bandwidth.
+    pub queued_ns: u64,
 }
 
 /// What a node knew when a client request arrived.

@@ -29,19 +29,16 @@ impl Oracle {
         version: &Version,
     ) {
         match &write.value {
-            WriteContent::Changed(mutation) if self.data_types.is_of_application => {
+            WriteContent::Changed(_) if self.data_types.is_of_application => {
                 // An update's context carries its coordinator's time minus one microsecond.
                 let now = WallTime(write.context.0.latest().0 + 1);
                 self.expiry.on_change(key, before, now, &mut self.findings);
-                self.change_logs.entry(key.clone()).or_default().on_change(
-                    (at_ns, now),
-                    before,
-                    mutation,
-                    version,
-                );
+                let log = self.change_logs.entry(key.clone()).or_default();
+                log.note_expired(&before.expired(now));
+                log.on_version(at_ns, write, before, version);
             }
             WriteContent::Value(_) if let Some(log) = self.change_logs.get_mut(key) => {
-                log.on_put(at_ns, version);
+                log.on_version(at_ns, write, before, version);
             }
             _ => {}
         }
@@ -56,16 +53,19 @@ impl Oracle {
     ) {
         for (key, state) in final_states {
             let Some(log) = self.change_logs.get_mut(key) else { continue };
-            self.findings.count(Promise::Merged, log.cases());
-            for problem in log.check(state, undone) {
+            log.note_expired(state);
+            let history = log.history(&self.data_types.settings, state, undone);
+            self.findings
+                .count(Promise::Merged, history.writes().iter().filter(|write| write.is_certain).count());
+            self.data_types.recounted.extend(log.recounted(&history));
+            for problem in log.check(key, &history, state) {
                 // Only a counter without a bucket type can lose its siblings through a change of bucket
                 // properties.
                 if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.period(key).is_some() {
                     self.findings.exempt(Exemption::OneValueBucket);
                 } else {
-                    self.findings.add(Promise::Merged, Violation::of(ViolationKind::Other).key(key), || {
-                        format!("at the end {key} {problem}")
-                    });
+                    self.findings
+                        .add(Promise::Merged, Violation::of(ViolationKind::Other).key(key), || problem);
                 }
             }
         }

@@ -3,7 +3,7 @@
 //!
 //! Encoding all of them would double the cost of a run, so the oracle samples each kind.
 
-use std::fmt::Debug;
+use std::fmt::{Debug, Display};
 
 use bytes::BytesMut;
 use cartwheel_check::ViolationKind;
@@ -15,6 +15,7 @@ use cartwheel_wire as wire;
 
 use super::findings::found;
 use super::{Findings, Promise, seconds};
+use crate::explanation::words::readable;
 use crate::simulator::message_role::classify;
 
 /// The first item of each kind is checked, and then one in this many.
@@ -94,19 +95,30 @@ fn is_sample(count: &mut u32) -> bool {
     is_sample
 }
 
-fn check<T: Debug + PartialEq>(
+/// Returns the decoded value if it equals `original`, and otherwise reports a violation.
+pub fn check<T: Debug + PartialEq>(
     origin: Origin,
     what: &str,
     original: &T,
     decoded: Result<T, wire::DecodeError>,
     findings: &mut Findings,
-) {
+) -> Option<T> {
     findings.count(Promise::CodecTruth, 1);
-    let problem = match decoded {
-        Ok(decoded) if decoded == *original => return,
-        Ok(decoded) => describe_difference(&format!("{original:?}"), &format!("{decoded:?}")),
-        Err(error) => format!("cannot be decoded: {error}"),
-    };
+    match decoded {
+        Ok(decoded) if decoded == *original => return Some(decoded),
+        Ok(decoded) => {
+            report(origin, what, &describe_difference(&readable(original), &readable(&decoded)), findings)
+        }
+        Err(error) => on_undecodable(origin, what, &error, findings),
+    }
+    None
+}
+
+pub fn on_undecodable(origin: Origin, what: &str, error: &dyn Display, findings: &mut Findings) {
+    report(origin, what, &format!("cannot be decoded: {error}"), findings);
+}
+
+fn report(origin: Origin, what: &str, problem: &str, findings: &mut Findings) {
     let Origin { node, at_ns } = origin;
     findings.add(Promise::CodecTruth, found(ViolationKind::Other, node, at_ns), || {
         format!("{what} of {node} at {} {problem}", seconds(at_ns))

@@ -5,8 +5,9 @@
 //! what each client and coordinator had seen.
 
 mod forgetting;
-mod history;
-pub(super) mod lineage;
+pub(super) mod history;
+mod lineage;
+pub(super) mod paths;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,7 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::version::{Dot, Policy, Siblings, Version};
 use cartwheel_spec::{History, Wrong};
 
-use self::history::Execution;
+use self::history::{Execution, HistoryBuilder};
 use self::lineage::Lineage;
 use super::durable::has_seen as contains;
 use super::{ClusterSnapshot, Findings, Promise};
@@ -33,10 +34,10 @@ pub struct DataTypeOracle {
     executions: BTreeMap<RequestId, Vec<Execution>>,
     executed: usize,
     /// An empty history with the scenario's limits.
-    settings: History,
+    pub settings: History,
     /// Whether all homes of a key must hold the same value at the end.
     converges: bool,
-    /// Whether this is an application run. This oracle understands only the built-in workload's updates.
+    /// Whether this is an application run. Its updates are in the change logs.
     pub is_of_application: bool,
     /// The updates whose last copy a fault destroyed.
     pub destroyed: BTreeSet<RequestId>,
@@ -154,7 +155,7 @@ impl DataTypeOracle {
         let is_certain =
             |change: &Change, execution: &Execution| change.is_acked || known.contains(execution.dot);
         let (history, executions) = self.history(changes.into_iter(), counts, is_certain);
-        let reading = history::reading(MergedValue::of_any(state).as_deref());
+        let reading = paths::reading(MergedValue::of_any(state).as_deref());
         for mismatch in history.check(&reading, &(0..=history::end_time(state))) {
             let suspects = mismatch.writes.iter().map(|&id| executions[id].0);
             let facts = match mismatch.wrong {
@@ -162,9 +163,7 @@ impl DataTypeOracle {
                 // Any update could be the missing remove.
                 _ => self.facts(state, executions.iter().map(|(change, _)| *change)),
             };
-            findings.add(Promise::Merged, facts.key(key), || {
-                format!("at the end {key}{:?} {}", mismatch.path, mismatch.text)
-            });
+            findings.add(Promise::Merged, facts.key(key), || paths::describe(key, &mismatch));
         }
         let recounted =
             self.recounts(&history, &executions).map(|id| executions[id].0.request).collect::<Vec<_>>();
@@ -187,9 +186,15 @@ impl DataTypeOracle {
             );
         }
         executions.sort_by_key(|(_, execution)| execution.number);
-        let mut history = self.settings.clone();
-        history::append_executions(&mut history, &executions, is_certain);
-        (history, executions)
+        let mut builder = HistoryBuilder::new(&self.settings);
+        for (change, execution) in &executions {
+            builder.add(
+                execution,
+                Some((&change.op, change.context.as_ref())),
+                is_certain(change, execution),
+            );
+        }
+        (builder.history, executions)
     }
 
     /// Returns the indices of the retries that a counter may count again.

@@ -59,8 +59,7 @@ pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bo
             let at = seconds(at_ns);
 let sent = seconds(since_ns);
             format!(
-                "{node} acknowledged [{dots}] of {key} to {to} at {at} (sent at {sent}), but a crash at that moment \
-                 would have lost it"
+                "{node} acknowledged [{dots}] of {key} to {to} at {at} (sent at {sent}), but did not hold it durably"
             )
         });
     }
@@ -111,8 +110,7 @@ mod tests {
         assert_eq!(
             findings.examples(Promise::DurableAck),
             [
-                "n2 acknowledged [n1.1.1:1] of b/k to n1 at 0.002 s (sent at 0.001 s), but a crash at that moment \
-              would have lost it"
+                "n2 acknowledged [n1.1.1:1] of b/k to n1 at 0.002 s (sent at 0.001 s), but did not hold it durably"
             ]
         );
         assert!(disk.log.write(8).unwrap());

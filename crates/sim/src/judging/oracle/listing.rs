@@ -30,6 +30,7 @@ use super::expiry::ExpiryOracle;
 use super::findings::found;
 use super::recovery::RecoveryOracle;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::explanation::words::readable;
 use crate::internal::Scenario;
 use crate::node_index::NodeIndex;
 
@@ -206,8 +207,8 @@ impl ListingOracle {
                 let from = seconds(running.began_ns);
                 let to = seconds(snapshot.at_ns);
                 format!(
-                    "{node} ran a listing from {from} to {to} ({:?}), and the result {what}",
-                    running.query
+                    "{node} ran a listing from {from} to {to} ({}), and the result {what}",
+                    readable(&running.query)
                 )
             });
         };

@@ -65,9 +65,7 @@ impl SavedStateOracle {
         let facts = found(ViolationKind::Other, node, snapshot.at_ns);
         findings.add(Promise::DurableAck, facts, || {
             let at = seconds(snapshot.at_ns);
-            format!(
-                "{node} {claim} to {to} at {at}, but a crash at that moment would have made it forget that"
-            )
+            format!("{node} {claim} to {to} at {at}, before it had saved that")
         });
     }
 }

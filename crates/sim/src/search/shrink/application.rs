@@ -1,10 +1,11 @@
 //! Shrinking of application runs. Their failures are mostly races between a few visits, and need no fault.
 
 use super::ddmin::remove_parts;
+use super::settings::remove_settings;
 use super::{Search, Size, Trial, steps};
 use crate::explanation::report::Report;
 use crate::internal::Scenario;
-use crate::scenario::{AppVisit, ClusterSpec, FurtherClockKeys};
+use crate::scenario::AppVisit;
 
 const SMALL: Size = Size { visits: 6, ..Size::SMALL };
 
@@ -30,10 +31,8 @@ fn round(search: &mut Search<'_>) {
     search.try_two_seeds(&Scenario { fault: Vec::new(), ..search.best.clone() });
     steps::remove_faults(search);
     remove_visits(search);
-    steps::simplify_environment(search);
-    simplify_client_clocks(search);
+    remove_settings(search);
     steps::remove_nodes(search);
-    steps::reset_settings(search, ClusterSpec::of_application);
     remove_single_visits(search);
     steps::move_events_earlier(search);
     steps::simplify_faults(search);
@@ -53,16 +52,6 @@ fn end_early(search: &mut Search<'_>) {
         }
         count *= 2;
     }
-}
-
-fn simplify_client_clocks(search: &mut Search<'_>) {
-    let mut candidate = search.best.clone();
-    candidate.further.clock.client_jump_every = None;
-    search.try_some_seeds(&candidate);
-
-    let mut candidate = search.best.clone();
-    candidate.further.clock = FurtherClockKeys::default();
-    search.try_some_seeds(&candidate);
 }
 
 fn remove_visits(search: &mut Search<'_>) {

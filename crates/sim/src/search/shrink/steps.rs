@@ -5,11 +5,11 @@ use cartwheel_check::Violation;
 
 use super::aimed::simplify_aimed_faults;
 use super::ddmin::remove_parts;
+use super::settings::remove_settings;
 use super::{Failure, Search, Size};
 use crate::internal::{Fault, Scenario};
-use crate::latency::Latency;
 use crate::scenario::{
-    ClockSpec, ClusterSpec, DiskSpec, KindSpec, NetworkSpec, Probability, RequestMix, RequestSpec, Span,
+    RequestSpec, Span,
     VisitAction, VisitSpec,
 };
 use crate::streams::Streams;
@@ -19,7 +19,7 @@ use crate::workload::Keyspace;
 pub fn round(search: &mut Search<'_>) {
     // The first steps make all later runs shorter.
     shorten_settle_time(search);
-    keep_one_named_key(search);
+    keep_named_key(search);
     end_at_failure(search);
     remove_keys(search);
     remove_faults(search);
@@ -30,12 +30,11 @@ pub fn round(search: &mut Search<'_>) {
 
     remove_visits_by_kind(search);
     remove_visits(search);
-    simplify_environment(search);
+    remove_settings(search);
 
     remove_nodes(search);
     move_events_earlier(search);
     remove_unused_clients_and_keys(search);
-    reset_settings(search, ClusterSpec::of);
     simplify_visits(search);
     simplify_faults(search);
     round_times(search);
@@ -47,7 +46,7 @@ pub fn round(search: &mut Search<'_>) {
 /// Such a candidate loses most coincidences of the original run, but its runs are so short that hundreds of
 /// seeds can be tried.
 fn keep_surroundings_of_failure(search: &mut Search<'_>) {
-    let key = named_keys(search).first().copied();
+    let key = named_key(search);
     let shown_ns = violations(search).next().and_then(|violation| violation.at_ns);
     let failure_ns = shown_ns.unwrap_or(u64::MAX).min(search.best.duration.ns());
     let Some(key) = key.filter(|_| search.has_too_many(|size| size.visits)) else { return };
@@ -83,11 +82,9 @@ fn keep_last_visits(scenario: &Scenario, key: u32, failure_ns: u64, visits_max: 
     Some(move_times(&candidate, |ns| ns.saturating_sub(begin_ns)))
 }
 
-fn keep_one_named_key(search: &mut Search<'_>) {
-    for key in named_keys(search) {
-        if keep_visits(search, |_, visit| (visit.cart..visit.cart + visit.reads).contains(&key)) {
-            return;
-        }
+fn keep_named_key(search: &mut Search<'_>) {
+    if let Some(key) = named_key(search) {
+        keep_visits(search, |_, visit| (visit.cart..visit.cart + visit.reads).contains(&key));
     }
 }
 
@@ -103,15 +100,11 @@ fn violations<'a>(search: &'a Search<'_>) -> impl Iterator<Item = &'a Violation>
     Failure::of(&search.report).into_iter().flat_map(|failure| failure.violations(&search.report))
 }
 
-/// Returns the indexes of the first few keys with violations.
-fn named_keys(search: &Search<'_>) -> Vec<u32> {
+/// Returns the index of the first violation's key.
+fn named_key(search: &Search<'_>) -> Option<u32> {
+    let name = violations(search).next()?.key.as_ref()?;
     let keyspace = Keyspace::new(&search.best.workload, Streams::new(0));
-    let number = |name: &String| (0..keyspace.keys().len()).position(|key| keyspace.name(key) == name);
-    let mut named: Vec<u32> =
-        violations(search).filter_map(|violation| Some(number(violation.key.as_ref()?)? as u32)).collect();
-    named.dedup();
-    named.truncate(4);
-    named
+    (0..keyspace.keys().len() as u32).find(|key| keyspace.name(*key as usize) == name)
 }
 
 /// Cuts off the visits and faults as early as possible, by binary search for the time of the failure.
@@ -156,7 +149,7 @@ fn remove_keys(search: &mut Search<'_>) {
     let mut keys: Vec<u32> = search.best.visit.iter().map(|visit| visit.cart).collect();
     keys.sort_unstable();
     keys.dedup();
-    if let Some(key) = named_keys(search).first().and_then(|key| keys.iter().position(|other| other == key)) {
+    if let Some(key) = named_key(search).and_then(|key| keys.iter().position(|other| *other == key)) {
         // The first item of the list is the last one to be removed.
         keys.swap(0, key);
     }
@@ -228,54 +221,12 @@ fn end_ns(fault: &Fault) -> u64 {
     fault.at().ns() + fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns())
 }
 
-/// Replaces the network, the disks and the clocks with ideal ones.
-pub(super) fn simplify_environment(search: &mut Search<'_>) {
-    let fixed = |ms| Latency::Fixed { value: Span::from_ms(ms) };
-    let changes: [&dyn Fn(&mut Scenario); 11] = [
-        &|scenario| {
-            scenario.zone = Vec::new();
-            scenario.network.between_zones = None;
-        },
-        &|scenario| {
-            let network = &mut scenario.network;
-            (network.write, network.ack, network.read, network.response, network.client) = Default::default();
-            network.published = None;
-        },
-        &|scenario| {
-            scenario.network = NetworkSpec { latency: fixed(1), ..NetworkSpec::default() };
-            scenario.disk = DiskSpec::default();
-            scenario.clock = ClockSpec::default();
-        },
-        &|scenario| scenario.network.loss = Probability::default(),
-        &|scenario| scenario.network.duplication = Probability::default(),
-        &|scenario| {
-            let NetworkSpec { reordering, reordering_delay, .. } = NetworkSpec::default();
-            scenario.network.reordering = reordering;
-            scenario.network.reordering_delay = reordering_delay;
-        },
-        &|scenario| scenario.network.bandwidth_kib = 0,
-        &|scenario| scenario.network.latency = fixed(1),
-        &|scenario| scenario.disk = DiskSpec::default(),
-        &|scenario| scenario.clock = ClockSpec { tick: scenario.clock.tick, ..ClockSpec::default() },
-        &|scenario| scenario.clock = ClockSpec::default(),
-    ];
-    try_each(search, &changes);
-}
-
-fn try_each(search: &mut Search<'_>, changes: &[&dyn Fn(&mut Scenario)]) {
-    for change in changes {
-        let mut candidate = search.best.clone();
-        change(&mut candidate);
-        search.try_some_seeds(&candidate);
-    }
-}
-
 /// Reduces the number of nodes in one step. Some failures depend on the exact number: they may appear with
 /// four or eight nodes, but not with six. This therefore tries every number from N up. If the cluster is
 /// still too large afterwards, it retries the small numbers with many seeds.
 fn reduce_nodes_at_once(search: &mut Search<'_>) {
     let n = u32::from(search.best.cluster.n);
-    let key = named_keys(search).first().copied().or(search.best.visit.first().map(|visit| visit.cart));
+    let key = named_key(search).or(search.best.visit.first().map(|visit| visit.cart));
     let small = (Size::SMALL.nodes as u32).saturating_sub(search.best.cluster.spares).max(n);
     let quick = (n..search.best.cluster.nodes).map(|nodes| (nodes, false));
     let thorough = (n..=small).rev().map(|nodes| (nodes, true));
@@ -439,70 +390,10 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
         candidate.visit.iter().map(|visit| visit.cart + visit.reads - 1).chain(wiped).max().unwrap_or(0);
     candidate.workload.keys = (last + 1).clamp(candidate.workload.buckets, candidate.workload.keys);
     search.try_some_seeds(&candidate);
-    try_each(search, &[&|scenario| scenario.cluster.partitions = 8]);
-}
 
-pub(super) fn reset_settings(search: &mut Search<'_>, defaults: fn(u32) -> ClusterSpec) {
-    let mut usual = defaults(search.best.cluster.nodes);
-    usual.adopt_real(|_| search.best.has_real_defaults());
-    let settings: [&dyn Fn(&mut Scenario); 25] = [
-        &|scenario| {
-            let ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, .. } = scenario.cluster;
-            scenario.cluster =
-                ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, ..usual.clone() };
-        },
-        &|scenario| scenario.cluster.old_ring = false,
-        &|scenario| {
-            scenario.cluster.zones = 0;
-            scenario.cluster.weights = Vec::new();
-        },
-        &|scenario| scenario.cluster.homes.clear(),
-        &|scenario| {
-            scenario.cluster.read_policy = usual.read_policy;
-            scenario.cluster.hedge_after = usual.hedge_after;
-        },
-        &|scenario| {
-            if scenario.app_visit.is_empty() {
-                scenario.judge_every = Span::from_ms(10_000);
-            }
-        },
-        &|scenario| scenario.rest = Span::default(),
-        &|scenario| scenario.listing = None,
-        &|scenario| scenario.expiry = None,
-        &|scenario| scenario.workload.requests = RequestMix::default(),
-        &|scenario| {
-            let ClusterSpec { anti_entropy, read_repair, hints, .. } = usual;
-            scenario.cluster = ClusterSpec { anti_entropy, read_repair, hints, ..scenario.cluster.clone() };
-        },
-        &|scenario| scenario.cluster.replica_timeout = usual.replica_timeout,
-        &|scenario| scenario.cluster.suspect_after = usual.suspect_after,
-        &|scenario| scenario.cluster.hint_interval = usual.hint_interval,
-        &|scenario| scenario.cluster.past_entries_max = usual.past_entries_max,
-        &|scenario| scenario.cluster.hint_bytes_max = usual.hint_bytes_max,
-        &|scenario| scenario.cluster.siblings_bytes_max = usual.siblings_bytes_max,
-        &|scenario| scenario.cluster.digest_reply_bytes_min = usual.digest_reply_bytes_min,
-        &|scenario| scenario.cluster.background_pause_factor = usual.background_pause_factor,
-        &|scenario| scenario.cluster.swim_interval = usual.swim_interval,
-        &|scenario| scenario.cluster.gossip_interval = usual.gossip_interval,
-        &|scenario| scenario.cluster.reap_after = usual.reap_after,
-        &|scenario| scenario.cluster.anti_entropy_interval = usual.anti_entropy_interval,
-        &|scenario| {
-            scenario.cluster.background_latency_target = usual.background_latency_target;
-            scenario.cluster.background_window = usual.background_window;
-            scenario.cluster.background_rate_min = usual.background_rate_min;
-        },
-        &|scenario| {
-            let workload = &mut scenario.workload;
-            (workload.delete, workload.strict, workload.primary, workload.crash) = Default::default();
-            if let KindSpec::Cart { remove, blind } = &mut workload.kind {
-                *remove = Probability::default();
-                *blind = Probability::default();
-            }
-            workload.popularity = None;
-            workload.retries = 0;
-        },
-    ];
-    try_each(search, &settings);
+    let mut candidate = search.best.clone();
+    candidate.cluster.partitions = 8;
+    search.try_some_seeds(&candidate);
 }
 
 /// Simplifies visits, for example to writes without a read. Each change is tried on all visits together, and
@@ -598,6 +489,7 @@ fn rounded(span: Span, unit_ns: u64) -> Span {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::ClusterSpec;
 
     #[test]
     fn on_a_smaller_ring_nodes_keep_their_roles_for_the_key() {

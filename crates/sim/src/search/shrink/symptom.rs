@@ -1,22 +1,22 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use cartwheel_check::{Guarantee, Judge, Ruling};
+use cartwheel_check::{Guarantee, Judge, Ruling, Service};
 
+use super::Failure;
 use crate::explanation::report::{DIVERGED_KEYS, LOSSES, Report, describe_copies};
 use crate::explanation::words::plural;
 use crate::internal::Promise;
 
-/// The ways in which a run can fail, most serious first.
+/// The ways in which a run can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Symptom {
     /// An acknowledged write was lost (`NoLostAck`).
     LostWrite,
     /// An oracle found a violation of this invariant.
     Broken(Promise),
-    /// A checker found a violation of this guarantee. An oracle's violation ranks higher, because it is
-    /// closer to the cause. `Writable` represents all availability checkers; [`Symptom::judge`] tells them
-    /// apart.
+    /// A checker found a violation of this guarantee. `Writable` represents all availability checkers;
+    /// [`Symptom::judge`] tells them apart.
     Guarantee(Guarantee),
     /// More keys than the scenario allows have replicas that differ at the end of the run.
     Diverged,
@@ -26,16 +26,42 @@ pub enum Symptom {
     Unfinished,
 }
 
+/// The symptoms that lead to the best explanations. A broken codec can cause any other symptom, and the rest
+/// are ordered from what clients see to what only oracles see.
+const LEADING: [Symptom; 15] = [
+    Symptom::LostWrite,
+    Symptom::Broken(Promise::CodecTruth),
+    Symptom::Broken(Promise::NoResurrect),
+    Symptom::Broken(Promise::OncePerRequest),
+    Symptom::Broken(Promise::DotUnique),
+    Symptom::Broken(Promise::ClockMonotone),
+    Symptom::Broken(Promise::SiblingBound),
+    Symptom::Broken(Promise::HandoffSafe),
+    Symptom::Broken(Promise::Regular),
+    Symptom::Broken(Promise::QuorumTruth),
+    Symptom::Broken(Promise::HintLive),
+    Symptom::Broken(Promise::Placement),
+    Symptom::Broken(Promise::RingConverge),
+    Symptom::Broken(Promise::Merged),
+    Symptom::Diverged,
+];
+
 impl Symptom {
-    pub(crate) fn all() -> Vec<Self> {
-        let mut all = vec![Self::LostWrite];
-        for is_universal in [true, false] {
-            let promises = Promise::ALL.iter().filter(|promise| promise.is_universal() == is_universal);
-            all.extend(promises.copied().map(Self::Broken));
-        }
-        all.extend(Guarantee::ALL.map(Self::Guarantee));
-        all.extend([Self::Diverged, Self::HintsLeft, Self::Unfinished]);
-        all
+    /// Returns the symptoms in `report`, most serious first, and some more than once.
+    pub(crate) fn all_in(report: &Report) -> impl Iterator<Item = Self> {
+        // A collapse also delays hints and repairs, but what clients see is the failed requests.
+        let recovers = report.judgement.service.get(&Service::Recovers);
+        let collapse =
+            recovers.filter(|ruling| ruling.violations() > 0).map(|_| Self::Guarantee(Guarantee::Writable));
+        let [lost, codec, others @ ..] = LEADING;
+        [lost, codec]
+            .into_iter()
+            .chain(collapse)
+            .chain(others)
+            .chain(Guarantee::ALL.map(Self::Guarantee))
+            .chain(Promise::ALL.iter().copied().map(Self::Broken))
+            .chain([Self::HintsLeft, Self::Unfinished])
+            .filter(|symptom| symptom.is_in(report))
     }
 
     /// Returns the name of the oracle or guarantee that reports this symptom.
@@ -50,9 +76,7 @@ impl Symptom {
 
     /// Returns the names of the oracles and checkers that found a problem in `report`.
     pub fn seen_by(report: &Report) -> BTreeSet<String> {
-        let oracles = Self::all()
-            .into_iter()
-            .filter(|symptom| symptom.is_in(report) && !matches!(symptom, Self::Guarantee(_)));
+        let oracles = Self::all_in(report).filter(|symptom| !matches!(symptom, Self::Guarantee(_)));
         oracles
             .map(Self::oracle)
             .chain(report.judgement.convictions().map(|(judge, _)| judge.to_string()))
@@ -73,7 +97,7 @@ impl Symptom {
 
     /// Returns the most serious symptom in `report`. An expected event that did not occur is not a symptom.
     pub fn of(report: &Report) -> Option<Self> {
-        Self::all().into_iter().find(|symptom| symptom.is_in(report))
+        Self::all_in(report).next()
     }
 
     /// Returns whether `report` shows this symptom. Lost writes and diverged keys count only above the
@@ -92,14 +116,24 @@ impl Symptom {
     /// Explains what went wrong in `report` for readers who do not know the code, with the name of the check
     /// and an example.
     pub fn cause(self, report: &Report) -> String {
-        let example = self.examples(report).first().map(|example| format!(": {example}")).unwrap_or_default();
-        let check = self.judge(report).map_or_else(|| self.oracle(), |judge| judge.to_string());
-        format!("{} ({check}){example}", self.problem_in(report))
+        let check = Failure::Symptom(self).check(report);
+        let problem = self.problem_in(report);
+        match self.examples(report).first().filter(|_| !self.has_many_rules()) {
+            Some(example) => format!("{problem} ({check}): {example}"),
+            None => format!("{problem} ({check})"),
+        }
     }
 
-    /// Describes what went wrong in `report`, without an example.
-    pub(crate) fn problem_in(self, report: &Report) -> &'static str {
-        self.judge(report).map_or_else(|| self.problem(), Judge::problem)
+    /// Describes what went wrong in `report`, in general terms if possible.
+    pub(crate) fn problem_in(self, report: &Report) -> String {
+        let example = self.examples(report).into_iter().next().filter(|_| self.has_many_rules());
+        example.unwrap_or_else(|| self.judge(report).map_or_else(|| self.problem(), Judge::problem).into())
+    }
+
+    /// Returns whether the check covers such different rules that only an example can say what happened.
+    fn has_many_rules(self) -> bool {
+        use Promise::{CodecTruth, DurableAck, Expires, QuorumTruth, RingConverge};
+        matches!(self, Self::Broken(CodecTruth | DurableAck | Expires | QuorumTruth | RingConverge))
     }
 
     fn examples(self, report: &Report) -> Vec<String> {
@@ -144,9 +178,16 @@ impl fmt::Display for Symptom {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_check::Service;
 
     use super::*;
+
+    #[test]
+    fn a_check_with_many_rules_says_which_was_broken() {
+        let mut report = Report::default();
+        let broken = crate::report::Violations { count: 1, examples: vec!["n1 ignored a fence".into()] };
+        report.promises.insert(crate::report::Promise::DurableAck, broken);
+        assert_eq!(Symptom::of(&report).unwrap().cause(&report), "n1 ignored a fence (DurableAck)");
+    }
 
     #[test]
     fn a_judge_of_the_service_is_named_as_itself() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::BytesMut;
 use cartwheel_core::internal::Message;
-use cartwheel_wire::{DeltaReader, DeltaWriter};
+use cartwheel_wire::{DecodeError, DeltaReader, DeltaWriter};
 
 use crate::node_index::NodeIndex;
 
@@ -26,7 +26,12 @@ struct Connection {
 
 impl Connections {
     #[cold]
-    pub fn carry(&mut self, from: NodeIndex, starts: [u32; 2], message: &mut Message) {
+    pub fn carry(
+        &mut self,
+        from: NodeIndex,
+        starts: [u32; 2],
+        message: &Message,
+    ) -> Result<Message, DecodeError> {
         let open = || Connection {
             starts,
             writer: DeltaWriter::with_limit(BASES_BYTES_MAX),
@@ -38,8 +43,6 @@ impl Connections {
         }
         let mut bytes = BytesMut::new();
         connection.writer.put_message(&mut bytes, message, |_| false);
-        let received = connection.reader.decode_message(bytes.freeze()).expect("a peer can decode a delta");
-        assert!(received == *message, "delta encoding changed a message");
-        *message = received;
+        connection.reader.decode_message(bytes.freeze())
     }
 }

@@ -13,6 +13,7 @@ use cartwheel_wire::DeltaWriter;
 use crate::explanation::report::{Feature, Traffic};
 use crate::internal::{Counter, State, Trigger};
 use crate::judging::oracle::NodeStart;
+use crate::judging::oracle::codecs::{self, Origin};
 use crate::node_index::NodeIndex;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
@@ -105,7 +106,10 @@ impl Simulator<'_> {
     ) {
         if DeltaWriter::uses_delta(&message) && self.nodes.links.is_none() {
             let starts = [from, to].map(|node| self.nodes[node].starts);
-            self.nodes[to].connections.carry(from, starts, &mut message);
+            let decoded = self.nodes[to].connections.carry(from, starts, &message);
+            let origin = Origin { node: from.id(), at_ns: self.agenda.now() };
+            message = codecs::check(origin, "a delta", &message, decoded, &mut self.oracle.findings)
+                .unwrap_or(message);
         }
         self.faults.copy_processes.note_original_heard(self.agenda.now(), &self.nodes, from, to);
         self.report_attached_load(from, to, &message);

@@ -3,6 +3,7 @@
 mod pipe;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Display;
 use std::num::NonZeroU32;
 use std::ops::Range;
 
@@ -17,6 +18,7 @@ use cartwheel_link::{
 use self::pipe::Pipe;
 use crate::explanation::report::Traffic;
 use crate::internal::{Counter, Scenario};
+use crate::judging::oracle::codecs::{self, Origin};
 use crate::judging::oracle::links::{LinkOracle, Turn};
 use crate::node_index::NodeIndex;
 use crate::scenario::PlantedBug;
@@ -272,6 +274,12 @@ impl Simulator<'_> {
         self.close_with(link, Sender::on_failed);
     }
 
+    fn close_undecodable(&mut self, link: &mut Link, sender: NodeIndex, error: &dyn Display) {
+        let origin = Origin { node: sender.id(), at_ns: self.agenda.now() };
+        codecs::on_undecodable(origin, "a message", error, &mut self.oracle.findings);
+        self.close(link);
+    }
+
     fn close_with(&mut self, link: &mut Link, record: fn(&mut Sender, Instant, u64)) {
         let now_ns = self.agenda.now();
         if let Some(connection) = link.connection.take() {
@@ -377,9 +385,12 @@ impl Simulator<'_> {
                 Ok(Some(received)) => received,
                 Ok(None) => break,
                 Err(LinkError::NoBase(_)) => return self.close(link),
-                Err(error) => panic!("{to} cannot read what {from} has sent: {error}"),
+                Err(error) => return self.close_undecodable(link, from, &error),
             };
-            let message = received.message.expect("a peer can decode each message");
+            let message = match received.message {
+                Ok(message) => message,
+                Err(error) => return self.close_undecodable(link, from, &error),
+            };
             if let Message::Link(_) = message {
                 self.deliver_report(link.ends, message);
                 continue;
@@ -389,7 +400,7 @@ impl Simulator<'_> {
                 self.with_link((to, from), |_, back| back.sender.on_background_request(&message));
             }
             let delta_bytes = NonZeroU32::new(received.bytes as u32).filter(|_| received.encoding.is_none());
-            self.arrive(link.ends, &tracked, delta_bytes, message);
+            self.arrive(link.ends, tracked, delta_bytes, message);
         }
         if let Some(report) = connection.receiver.report(Instant(now_ns)) {
             self.deliver_report(link.ends, report);
@@ -406,12 +417,15 @@ impl Simulator<'_> {
     fn arrive(
         &mut self,
         (from, to): Ends,
-        tracked: &Tracked,
+        tracked: Tracked,
         delta_bytes: Option<NonZeroU32>,
         message: Message,
     ) {
-        assert!(message == tracked.message, "a link has changed {:?} to {message:?}", tracked.message);
         let now_ns = self.agenda.now();
+        let origin = Origin { node: from.id(), at_ns: now_ns };
+        let decoded =
+            codecs::check(origin, "a message", &tracked.message, Ok(message), &mut self.oracle.findings);
+        let message = decoded.unwrap_or(tracked.message);
         self.network.note_time_on_link((from, to), tracked.sent_ns..now_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, (from, to), Some(now_ns)));
         self.agenda.schedule(0, Event::Deliver { from, to, traffic: tracked.traffic, delta_bytes, message });
@@ -427,7 +441,9 @@ impl Simulator<'_> {
             } else {
                 let mut bytes = BytesMut::new();
                 connection.backward.take_arrived(now_ns, &mut bytes);
-                link.sender.on_bytes(Instant(now_ns), &mut bytes).expect("acknowledgements are valid");
+                if let Err(error) = link.sender.on_bytes(Instant(now_ns), &mut bytes) {
+                    return self.close_undecodable(link, to, &error);
+                }
             }
         }
         if link.sender.is_stalled(Instant(now_ns)) {

@@ -141,7 +141,9 @@ impl Recorder {
                 self.in_flight.entry((from, to, due)).or_default().push_back(index);
             }
         }
-        self.message_step(snapshot.at_ns, Lane::Node(from.index()), StepKind::Send, original);
+        let holdup = snapshot.network.last_holdup;
+        self.message_step(snapshot.at_ns, Lane::Node(from.index()), StepKind::Send, original).detail =
+            (holdup.late_ns > 0 || holdup.queued_ns > 0).then(|| Box::new(Detail::Holdup(holdup)));
     }
 
     /// Records a message queued on a link, and returns its number. The links' own reports are not recorded.

@@ -12,7 +12,7 @@ use super::Store;
 use crate::explanation::report::Traffic;
 use crate::explanation::trace::fields::{Error, Field, Fields, UpdateKind};
 use crate::explanation::trace::record_change::{DiskChange, State};
-use crate::explanation::trace::recording::{Arrival, Detail, StepKind};
+use crate::explanation::trace::recording::{Arrival, Detail, Holdup, StepKind};
 use crate::explanation::trace::{Lane, MessageKind, MessageOutcome, MessageTrace};
 use crate::explanation::words::seconds;
 use crate::internal::Fault;
@@ -56,6 +56,10 @@ impl Event {
 
     pub fn arrival(&self) -> Option<&Arrival> {
         if let Detail::Arrival(arrival) = self.detail.as_deref()? { Some(arrival) } else { None }
+    }
+
+    pub fn holdup(&self) -> Holdup {
+        if let Some(Detail::Holdup(holdup)) = self.detail.as_deref() { *holdup } else { Holdup::default() }
     }
 
     pub fn disk_change(&self) -> Option<&DiskChange> {

@@ -34,11 +34,7 @@ pub fn label(report: &Report) -> String {
 
 /// Returns the name of the failed check that the verdict describes.
 pub(super) fn leading_check(report: &Report) -> Option<String> {
-    let of_symptom = cause::symptom(report).map(Failure::Symptom);
-    Failure::of(report)
-        .filter(|failure| *failure == Failure::NotLinearizable)
-        .or(of_symptom)
-        .map(|failure| failure.check(report))
+    cause::failure(report).map(|failure| failure.check(report))
 }
 
 /// Returns the most serious finding, or else the summary.
@@ -49,12 +45,12 @@ pub fn headline(report: &Report) -> String {
             "only because `settle` is too short; the run is green after {seconds} s, so raise or remove it"
         );
     }
-    let symptom = cause::symptom(report).filter(|_| Failure::of(report) != Some(Failure::NotLinearizable));
-    let Some(symptom) = symptom else { return report.summary() };
+    let Some(Failure::Symptom(symptom)) = cause::failure(report) else { return report.summary() };
     if symptom == Symptom::LostWrite {
         return report.describe_losses();
     }
-    let (initial, rest) = symptom.problem_in(report).split_at(1);
+    let problem = symptom.problem_in(report);
+    let (initial, rest) = problem.split_at(problem.ceil_char_boundary(1));
     let check = Failure::Symptom(symptom).check(report);
     let ruling = checks::rulings(report).find(|(name, _)| *name == check);
     let share = ruling.map(|(_, ruling)| format!(", {}", checks::share(ruling))).unwrap_or_default();

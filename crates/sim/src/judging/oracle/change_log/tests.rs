@@ -1,7 +1,8 @@
 use bytes::Bytes;
 use cartwheel_core::datatype::{Field, FieldKind, FieldOp, FlagOp, MapOp, SetOp};
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::version::Actor;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Context, Value};
 
 use super::*;
 
@@ -36,7 +37,7 @@ impl Forger {
             .map_or_else(|| DataType::new(done.kind()), |merged| (*merged).clone());
         value.apply(&mutation(done), version.dot, version.request).unwrap();
         version.value = Value::DataType(value.into());
-        self.log.on_change((0, self.now), &self.state, &mutation(asked), &version);
+        self.record(WriteContent::Changed(mutation(asked).into()), &version);
         self.log.on_acknowledged(version.dot);
         self.state = Siblings::from_versions(vec![version]);
     }
@@ -47,8 +48,19 @@ impl Forger {
         forger
     }
 
-    fn problems(&mut self) -> String {
-        self.log.check(&self.state, &[]).join("; ")
+    fn record(&mut self, value: WriteContent, version: &Version) {
+        let &Version { request, written_at, expiry, .. } = version;
+        let write = Write { request, context: Context::EMPTY, value, written_at, expiry };
+        self.log.on_version(0, &write, &self.state, version);
+    }
+
+    fn problems(&self) -> String {
+        self.problems_of(&self.state)
+    }
+
+    fn problems_of(&self, state: &Siblings) -> String {
+        let history = self.log.history(&History::default(), state, &[]);
+        self.log.check(&Key::new(b"b", b"k"), &history, state).join("; ")
     }
 }
 
@@ -95,12 +107,12 @@ fn a_change_that_is_not_applied_as_requested_is_reported() {
 fn a_value_disappears_only_with_its_delete() {
     for op in adding("a") {
         let mut forger = Forger::after(&op);
-        assert!(!forger.log.check(&Siblings::default(), &[]).is_empty(), "{op:?}");
+        assert!(!forger.problems_of(&Siblings::default()).is_empty(), "{op:?}");
         let delete = forger.tombstone();
-        forger.log.on_put(0, &delete);
+        forger.record(WriteContent::Value(Value::Tombstone), &delete);
         assert_eq!(forger.problems(), "");
         forger.log.on_acknowledged(delete.dot);
-        assert!(forger.problems().contains("an acknowledged delete had seen"), "{op:?}");
+        assert_ne!(forger.problems(), "", "{op:?}");
         forger.state = Siblings::default();
         assert_eq!(forger.problems(), "");
     }
@@ -111,9 +123,21 @@ fn a_change_must_not_revive_an_expired_value() {
     for (first, second) in adding("a").iter().zip(&adding("bb")).take(6) {
         let mut forger = Forger { expiry: Expiry(WallTime(5)), ..Forger::default() };
         forger.change(first, first);
-        assert!(forger.log.check(&forger.state.expired(WallTime(5)), &[]).is_empty());
+        assert!(forger.problems_of(&forger.state.expired(WallTime(5))).is_empty());
         forger.now = WallTime(5);
         forger.change(second, second);
         assert_ne!(forger.problems(), "", "{first:?}");
     }
+}
+
+#[test]
+fn a_retry_that_the_counter_must_remember_counts_once() {
+    let mut forger = Forger::after(&Op::Counter(1));
+    forger.change(&Op::Counter(1), &Op::Counter(1));
+    forger.log.writes[1].execution.request = RequestId(1);
+    assert!(
+        forger.problems().starts_with("at the end b/k shows 2, which is not 1 "),
+        "{}",
+        forger.problems()
+    );
 }

@@ -1,29 +1,30 @@
-//! Translates a data type's updates and final value into the terms of the [specification](cartwheel_spec).
+//! Translates the writes to a data type into a history of the [specification](cartwheel_spec).
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::datatype::{DataType, FieldValue, Map, Set, State};
+use cartwheel_core::datatype::Op;
+use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Write;
-use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version, VersionVector};
-use cartwheel_spec::{Action, History, Reading, Seen, Time};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
+use cartwheel_spec::{Action, History, Seen, Time};
 
-use crate::simulator::workload::changes::{Change, Effect, effect};
-use crate::simulator::workload::log::text;
+use super::paths;
 
-/// One execution of an update, identified by the dot it was given.
+/// One execution of a request, identified by the dot it was given.
 #[derive(Clone, Debug)]
 pub struct Execution {
     /// The position among all executions in the run.
     pub number: usize,
     pub dot: Dot,
+    pub request: RequestId,
     attempt: u32,
-    /// The versions that the coordinator had.
+    /// The versions that the coordinator of an update had, or that the client of a put or delete had seen.
     base: VersionVector,
     earliest: Time,
     latest: Time,
-    expiry: Expiry,
-    /// Whether the specification allowed this retry to count again, because of updates that the run has since
-    /// forgotten.
+    pub expiry: Expiry,
+    /// Whether this may count in addition to other executions of its request, for a reason that the history
+    /// does not show, such as updates that the run has since forgotten.
     pub may_count_again: bool,
 }
 
@@ -39,8 +40,13 @@ impl Execution {
         Self {
             number,
             dot: version.dot,
+            request: version.request,
             attempt: u32::try_from(write.context.0.attempt_of(write.request)).unwrap_or(u32::MAX),
-            base: before.context().0,
+            base: if let Value::DataType(_) = version.value {
+                before.context().0
+            } else {
+                version.past.clone()
+            },
             earliest: times.into_iter().min().unwrap_or(0),
             latest: times.into_iter().chain(known_times).max().unwrap_or(0),
             expiry: version.expiry,
@@ -74,80 +80,54 @@ pub fn end_time(state: &Siblings) -> Time {
     first_expiry.0.0.saturating_sub(1).max(latest_expiry(state))
 }
 
-/// Appends `executions`, which must be in order, to the empty `history`.
-pub fn append_executions(
-    history: &mut History,
-    executions: &[(&Change, &Execution)],
-    is_certain: impl Fn(&Change, &Execution) -> bool,
-) {
-    let mut by_actor: BTreeMap<_, Vec<(u64, usize)>> = BTreeMap::new();
-    for (id, (change, execution)) in executions.iter().enumerate() {
-        let seen_in = |vector: &VersionVector| {
-            let mut seen = Seen::with_capacity(id);
-            for dot in vector.entries() {
-                let of_actor = by_actor.get(&dot.actor).into_iter().flatten();
-                seen.extend(of_actor.take_while(|(counter, _)| *counter <= dot.counter).map(|(_, id)| *id));
-            }
-            seen
-        };
-        let mut write = cartwheel_spec::Write::new(change.request.0, action(change), execution.earliest);
+/// Builds a history from executions, which must be added in order.
+pub struct HistoryBuilder {
+    pub history: History,
+    /// The writes of each actor, and the index of each by its counter.
+    by_actor: BTreeMap<Actor, (Seen, BTreeMap<u64, usize>)>,
+}
+
+impl HistoryBuilder {
+    /// `settings` is an empty history.
+    pub fn new(settings: &History) -> Self {
+        Self { history: settings.clone(), by_actor: BTreeMap::new() }
+    }
+
+    /// Adds an update with its client's context, or a delete if `update` is `None`.
+    pub fn add(&mut self, execution: &Execution, update: Option<(&Op, Option<&Context>)>, is_certain: bool) {
+        let id = self.history.writes().len();
+        let action = update.map_or(Action::Delete, |(op, context)| paths::action(op, context));
+        let mut write = cartwheel_spec::Write::new(execution.request.0, action, execution.earliest);
         write.times = execution.earliest..=execution.latest;
         write.attempt = execution.attempt;
-        write.is_certain = is_certain(change, execution);
+        write.is_certain = is_certain;
         write.expires = execution.expiry.time().map(|time| time.0);
-        write.base = seen_in(&execution.base);
-        write.seen =
-            change.context.as_ref().map_or_else(|| write.base.clone(), |context| seen_in(&context.0));
-        if matches!(effect(&change.op), Some(Effect::Assign(..))) {
-            write.seen.union_with(&write.base);
-        }
+        write.base = self.seen_in(&execution.base);
+        write.seen = match update {
+            Some((_, Some(context))) => self.seen_in(&context.0),
+            _ => write.base.clone(),
+        };
         if execution.may_count_again {
-            write.name = !write.name - id as u128;
+            write.name = u128::MAX - id as u128;
             write.is_certain = false;
         }
-        history.push(write);
-        by_actor.entry(execution.dot.actor).or_default().push((execution.dot.counter, id));
+        self.history.push(write);
+        let (writes, by_counter) = self.by_actor.entry(execution.dot.actor).or_default();
+        writes.grow_and_insert(id);
+        by_counter.insert(execution.dot.counter, id);
     }
-}
 
-fn action(change: &Change) -> Action {
-    use cartwheel_spec::Change::{Add, Assign, Count, Remove, RemoveField};
-    let (path, change) = match effect(&change.op).expect("the workload makes only changes with an effect") {
-        Effect::Count(path, amount) => (path, Count(amount)),
-        Effect::Add(path, element) => (path, Add(text(&element))),
-        Effect::Remove(path, Some(element)) => (path, Remove(text(&element))),
-        Effect::Remove(path, None) => (path, RemoveField),
-        Effect::Assign(path, value) => (path, Assign(text(&value))),
-    };
-    Action::Change(path.into_iter().map(String::from).collect(), change)
-}
-
-pub fn reading(value: Option<&DataType>) -> Reading {
-    let mut reading = Reading::default();
-    match value.map(DataType::state) {
-        Some(State::Counter(counter)) => reading.parts.entry(Vec::new()).or_default().sum = counter.value(),
-        Some(State::Set(set)) => add_set(&mut reading, Vec::new(), set),
-        Some(State::Map(map)) => add_fields(&mut reading, &[], map),
-        Some(State::Hll(_) | State::GSet(_)) | None => {}
-    }
-    reading
-}
-
-fn add_set(reading: &mut Reading, path: Vec<String>, set: &Set) {
-    reading.parts.entry(path).or_default().elements.extend(set.elements().map(text));
-}
-
-fn add_fields(reading: &mut Reading, outer: &[String], map: &Map) {
-    for (field, entry) in &map.0 {
-        let path = [outer, &[text(&field.name)]].concat();
-        match &entry.value {
-            FieldValue::Counter(counter) => reading.parts.entry(path).or_default().sum = counter.value(),
-            FieldValue::Register(register) => {
-                reading.parts.entry(path).or_default().elements.extend(register.value().map(text));
+    fn seen_in(&self, vector: &VersionVector) -> Seen {
+        let mut seen = Seen::with_capacity(self.history.writes().len());
+        for dot in vector.entries() {
+            if let Some((writes, by_counter)) = self.by_actor.get(&dot.actor)
+                && let Some((_, last)) = by_counter.range(..=dot.counter).next_back()
+            {
+                let mut covered = writes.clone();
+                covered.remove_range(last + 1..);
+                seen.union_with(&covered);
             }
-            FieldValue::Set(set) => add_set(reading, path, set),
-            FieldValue::Map(inner) => add_fields(reading, &path, inner),
-            FieldValue::Flag(_) => {}
         }
+        seen
     }
 }

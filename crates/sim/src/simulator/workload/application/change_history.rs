@@ -1,7 +1,7 @@
 //! The history of changes to one data type, for the checkers.
 //!
 //! From the outside, the checkers can follow a counter or a set as long as nothing deletes it. Any other
-//! history is opaque to them, and `oracle/change_log.rs` checks its value using the dots.
+//! history is opaque to them, and only the `Merged` oracle checks its value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

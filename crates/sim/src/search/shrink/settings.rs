@@ -1,0 +1,88 @@
+//! Shrinking of settings. It removes keys from the scenario's file, so it covers every setting without
+//! knowing any.
+
+use toml::{Table, Value};
+
+use super::Search;
+use super::ddmin::remove_parts;
+use crate::internal::Scenario;
+use crate::latency::Latency;
+use crate::scenario::Span;
+
+/// The tables whose keys are removed one by one, besides that of the workload's kind.
+const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", "requests"];
+
+/// The keys that define the failure, or that other steps shrink.
+const KEPT: [&[&str]; 3] = [
+    &["name", "about", "duration", "settle", "expect", "visit", "app_visit", "fault"],
+    &["nodes", "spares", "partitions", "n", "r", "w", "latency"],
+    &["clients", "carts", "keys", "of", "mix", "think", "rate", "retries", "file"],
+];
+
+type Path = Vec<String>;
+
+/// Resets every setting that the failure does not need.
+pub fn remove_settings(search: &mut Search<'_>) {
+    // These two have simpler values than their defaults.
+    let mut candidate = search.best.clone();
+    candidate.network.latency = Latency::Fixed { value: Span::from_ms(1) };
+    search.try_some_seeds(&candidate);
+    let mut candidate = search.best.clone();
+    candidate.workload.retries = 0;
+    search.try_some_seeds(&candidate);
+
+    // Some keys can go only after those that depend on them.
+    let mut before = usize::MAX;
+    loop {
+        let mut keys = removable_keys(&file_of(&search.best), search.best.workload.kind.name());
+        if keys.len() >= before || !(search.may_continue)() {
+            return;
+        }
+        before = keys.len();
+        remove_parts(keys.len(), 1, |part| {
+            let candidate = without(&search.best, &keys[part.clone()]);
+            let succeeded = candidate.is_some_and(|candidate| search.try_some_seeds(&candidate));
+            if succeeded {
+                keys.drain(part);
+            }
+            succeeded
+        });
+    }
+}
+
+fn file_of(scenario: &Scenario) -> Table {
+    // A table cannot hold every seed.
+    let scenario = Scenario { seed: None, ..scenario.clone() }.into_variant();
+    let text =
+        if scenario.app_visit.is_empty() { scenario.to_file() } else { scenario.to_file_for_application() };
+    text.parse().expect("a scenario is written as TOML")
+}
+
+fn removable_keys(table: &Table, workload: &str) -> Vec<Path> {
+    let mut paths = Vec::new();
+    for (key, value) in table {
+        match value {
+            Value::Table(inner) if SECTIONS.contains(&&**key) || key == workload => {
+                let inner = removable_keys(inner, workload).into_iter();
+                paths.extend(inner.map(|path| [vec![key.clone()], path].concat()));
+            }
+            _ if KEPT.iter().any(|kept| kept.contains(&&**key)) => {}
+            _ => paths.push(vec![key.clone()]),
+        }
+    }
+    paths
+}
+
+/// Returns `None` if the scenario is invalid without `keys`.
+fn without(scenario: &Scenario, keys: &[Path]) -> Option<Scenario> {
+    let mut file = file_of(scenario);
+    for (key, sections) in keys.iter().filter_map(|path| path.split_last()) {
+        sections.iter().try_fold(&mut file, |table, name| table.get_mut(name)?.as_table_mut())?.remove(key);
+    }
+    let parse = if scenario.app_visit.is_empty() { Scenario::parse } else { Scenario::parse_for_application };
+    let mut candidate = parse("", &file.to_string()).ok()?.with_bug(scenario.bug());
+    candidate.seed = scenario.seed;
+    candidate.custom_read_policy = scenario.custom_read_policy;
+    candidate.further.workload.requests.clone_from(&scenario.further.workload.requests);
+    Some(candidate)
+}
