@@ -138,6 +138,14 @@ fn a_retry_whose_id_the_counter_may_forget_is_not_blamed_on_the_store() {
     assert!(summary.contains("Merged"), "{summary}");
 }
 
+#[test]
+#[ignore = "second tier: slow"]
+fn retried_and_concurrent_changes_of_data_types_pass() {
+    let rest =
+        format!("request_timeout = '40ms'\nreplica_timeout = '15ms'\n[network]\nloss = 0.15\n{FAULTS}");
+    assert!(fuzz(data_types(), &rest, 3).unwrap().to_string().contains("Merged"));
+}
+
 fn four_seconds(directory: &TempDir, rest: &str) -> PathBuf {
     let path = scenario(directory, rest);
     std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace("'2s'", "'4s'")).unwrap();

@@ -7,7 +7,7 @@ use cartwheel_sim::Report;
 use cartwheel_sim::internal::cause::{Cause, Effort};
 use cartwheel_sim::internal::shrink::Failure;
 use cartwheel_sim::internal::{Scenario, swarm};
-use cartwheel_sim::report::{Exemption, ViolationKind};
+use cartwheel_sim::report::{Exemption, Promise, Violation, ViolationKind, Violations};
 use cartwheel_sim::trace::{Format, Recording};
 use serde_json::Value;
 
@@ -78,7 +78,7 @@ fn check_events(name: &str, cause: &Cause, recording: &Recording) {
 const FAILURES: [(&str, &[&str], &[&str]); 26] = [
     (
         "strict-put",
-        &["n1 remained paused", "n2 got disk errors", "was `strict`"],
+        &["n1 remained paused", "(n2 cannot write to its disk)", "was `strict`"],
         &["(n4 crashes)", "are slow"],
     ),
     ("refused-hints", &["(n3 is killed)", "no room for one (`hint_bytes_max`)"], &["are slow"]),
@@ -285,10 +285,6 @@ fn listing_the_random_faults_does_not_change_a_run() {
     }
 }
 
-fn chain(scenario: &Scenario, report: &Report) -> Cause {
-    scenario.explain(report, &Effort { seeds: Some(0), ..EFFORT }).unwrap()
-}
-
 #[test]
 fn a_link_fault_is_named_only_if_it_made_the_write_late() {
     let links = "from = [1, 2, 3], to = [1, 2, 3]";
@@ -305,22 +301,24 @@ fn a_link_fault_is_named_only_if_it_made_the_write_late() {
              fault = [{{ at = '1ms', {fault} }}]"
         );
         let scenario: Scenario = text.parse().unwrap();
-        let cause = chain(&scenario, &scenario.run(1)).to_string();
-        assert_eq!(cause.contains("the fault at"), is_named, "{fault}: {cause}");
+        let cause = scenario.explain(&scenario.run(1), &Effort { seeds: Some(0), ..EFFORT }).unwrap();
+        assert_eq!(cause.sentences[1].text.contains("the fault at"), is_named, "{fault}: {cause}");
     }
 }
 
 #[test]
-fn the_verdict_the_summary_and_the_cause_concern_one_check_and_key() {
-    let text = "duration = '1s'\ncluster = { nodes = 3, partitions = 8 }\n\
-                workload.cart = { carts = 4, delete = 0.2, think = '50ms' }\nexpect.lost_writes_max = 1000\n\
-                fault = [{ wipe_key = { at = '500ms', node = 1, carts = [0, 1, 2, 3] } }]";
-    let scenario = Scenario { flaw: "amnesia-reuses-actor".parse().ok(), ..text.parse().unwrap() };
-    for seed in 0..4 {
-        let report = scenario.run(seed);
+fn the_verdict_the_summary_and_the_cause_concern_the_same_one_of_two_violations() {
+    let (green, recording) = planted("amnesia-reuses-actor").with_flaw(None).run_recorded(1);
+    for other in [Promise::NoResurrect, Promise::OncePerRequest, Promise::TreeTruth] {
+        let mut report = green.clone();
+        for promise in [Promise::DotUnique, other] {
+            let sentence = format!("an example of {promise}");
+            report.promises.insert(promise, Violations { count: 1, examples: vec![sentence.clone()] });
+            report.judgement.violations.push(Violation::default().found_by(promise, sentence));
+        }
         let failure = Failure::of(&report).unwrap();
-        let key = chain(&scenario, &report).key.unwrap();
-        assert!(failure.summary(&report).contains(&key), "{key}: {}", failure.summary(&report));
+        let cause = Cause::of_recording(&report, &recording).unwrap();
+        assert_eq!(cause.sentences[0].text, failure.summary(&report) + ".");
         assert!(report.to_string().contains(&format!("({},", failure.check(&report))), "{report}");
     }
 }
