@@ -8,10 +8,7 @@ use super::ddmin::remove_parts;
 use super::settings::remove_settings;
 use super::{Failure, Search, Size};
 use crate::internal::{Fault, Scenario};
-use crate::scenario::{
-    RequestSpec, Span,
-    VisitAction, VisitSpec,
-};
+use crate::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
 use crate::streams::Streams;
 use crate::workload::Keyspace;
 
