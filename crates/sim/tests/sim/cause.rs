@@ -5,8 +5,9 @@ use std::path::Path;
 
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::cause::{Cause, Effort};
+use cartwheel_sim::internal::shrink::Failure;
 use cartwheel_sim::internal::{Scenario, swarm};
-use cartwheel_sim::report::{Exemption, ViolationKind};
+use cartwheel_sim::report::{Exemption, Promise, Violation, ViolationKind, Violations};
 use cartwheel_sim::trace::{Format, Recording};
 use serde_json::Value;
 
@@ -77,7 +78,7 @@ fn check_events(name: &str, cause: &Cause, recording: &Recording) {
 const FAILURES: [(&str, &[&str], &[&str]); 26] = [
     (
         "strict-put",
-        &["n1 remained paused", "n2 got disk errors", "was `strict`"],
+        &["n1 remained paused", "(n2 cannot write to its disk)", "was `strict`"],
         &["(n4 crashes)", "are slow"],
     ),
     ("refused-hints", &["(n3 is killed)", "no room for one (`hint_bytes_max`)"], &["are slow"]),
@@ -282,4 +283,52 @@ fn listing_the_random_faults_does_not_change_a_run() {
             "{seed}"
         );
     }
+}
+
+#[test]
+fn a_link_fault_is_named_only_if_it_made_the_write_late() {
+    let links = "from = [1, 2, 3], to = [1, 2, 3]";
+    for (latency, fault, is_named) in [
+        ("300ms", format!("kind = 'late_link', percent = 1, by = '1s', {links}"), false),
+        ("300ms", format!("kind = 'late_link', percent = 100, by = '1us', {links}"), false),
+        ("300ms", format!("kind = 'narrow_link', kib = 100000, {links}"), false),
+        ("1ms", format!("kind = 'late_link', percent = 100, by = '1s', {links}"), true),
+        ("1ms", format!("kind = 'narrow_link', kib = 1, {links}"), true),
+    ] {
+        let text = format!(
+            "duration = '1s'\ncluster = {{ nodes = 3, r = 1, w = 1 }}\nnetwork.write = '{latency}'\n\
+             workload.cart = {{ clients = 2, carts = 1, think = '100ms' }}\nexpect.stale_reads_max = 0\n\
+             fault = [{{ at = '1ms', {fault} }}]"
+        );
+        let scenario: Scenario = text.parse().unwrap();
+        let cause = scenario.explain(&scenario.run(1), &Effort { seeds: Some(0), ..EFFORT }).unwrap();
+        assert_eq!(cause.sentences[1].text.contains("the fault at"), is_named, "{fault}: {cause}");
+    }
+}
+
+#[test]
+fn the_verdict_the_summary_and_the_cause_concern_the_same_one_of_two_violations() {
+    let (green, recording) = planted("amnesia-reuses-actor").with_flaw(None).run_recorded(1);
+    for other in [Promise::NoResurrect, Promise::OncePerRequest, Promise::TreeTruth] {
+        let mut report = green.clone();
+        for promise in [Promise::DotUnique, other] {
+            let sentence = format!("an example of {promise}");
+            report.promises.insert(promise, Violations { count: 1, examples: vec![sentence.clone()] });
+            report.judgement.violations.push(Violation::default().found_by(promise, sentence));
+        }
+        let failure = Failure::of(&report).unwrap();
+        let cause = Cause::of_recording(&report, &recording).unwrap();
+        assert_eq!(cause.sentences[0].text, failure.summary(&report) + ".");
+        assert!(report.to_string().contains(&format!("({},", failure.check(&report))), "{report}");
+    }
+}
+
+#[test]
+fn a_chain_without_a_rule_ends_with_the_last_events_of_its_key() {
+    let (mut report, recording) = planted("amnesia-reuses-actor").run_recorded(1);
+    report.judgement.violations.iter_mut().for_each(|violation| violation.kind = ViolationKind::Other);
+    let cause = Cause::of_recording(&report, &recording).unwrap();
+    assert!(cause.sentences[1].text.starts_with("The last events of carts/cart-0"), "{cause}");
+    assert_eq!(cause.sentences.len(), 4);
+    check_events("no rule", &cause, &recording);
 }
