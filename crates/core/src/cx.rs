@@ -28,7 +28,7 @@ use crate::message::ReplicaMessage;
 use crate::node_config::NodeConfig;
 use crate::overload::RetryBudget;
 use crate::peer_requests::{PeerRequests, Requester};
-use crate::pending_storage::{PendingStorage, Waiter};
+use crate::pending_storage::{CopyStatus, PendingStorage, Waiter};
 use crate::replica::{HintTotals, RenewedHints, WriteBarrier};
 use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
 use crate::startup::Startup;
@@ -318,6 +318,11 @@ impl Cx<'_> {
     /// Returns whether this node is a home of `key`, now or after the current ring change.
     pub fn is_home(&self, key: &Key) -> bool {
         self.env.cluster.ring.is_home(self.me(), key.token(), self.n())
+    }
+
+    pub fn copy_status(&self, key: &Key) -> CopyStatus {
+        let partition = self.env.cluster.ring.partition(key.token());
+        if self.env.recovering.contains(&partition) { CopyStatus::Recovering } else { CopyStatus::Intact }
     }
 
     pub fn n(&self) -> u8 {

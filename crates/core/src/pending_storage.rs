@@ -20,13 +20,13 @@ use crate::version::Digest;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Waiter {
     /// A get reads this node's copy.
-    Get(OpId),
+    Get { op: OpId, began: CopyStatus },
     /// A put applies its write to this node's copy.
     Put(OpId),
     /// A put stores a hint for `home` on its coordinator.
     PutHint { op: OpId, home: NodeId },
     /// A peer reads this node's copy.
-    Read { from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64> },
+    Read { from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64>, began: CopyStatus },
     /// A data type operation checks this node's copy.
     CopyCheck(OpId),
     /// A peer asks which versions this node's copy has.
@@ -84,6 +84,14 @@ pub(crate) enum Waiter {
     ExpiryScan,
     /// The sweeper replaces the expired values of a record.
     Expiry,
+}
+
+/// Whether this node may have lost a key. A read can return the record from any moment between its start and
+/// its completion, so both matter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum CopyStatus {
+    Intact,
+    Recovering,
 }
 
 /// The storage requests in flight. Tickets increase, and the store completes requests roughly in that order,

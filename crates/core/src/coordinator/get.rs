@@ -56,9 +56,7 @@ use crate::message::ReplicaError;
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::read_policy::ReadOutcome;
-use crate::replica::ReplicaServer;
 use crate::ring::RingVersion;
-use crate::storage::StorageError;
 use crate::time::Instant;
 use crate::version::{Policy, Siblings};
 
@@ -159,20 +157,7 @@ impl Gets {
         self.running.insert(op, Box::new(get));
     }
 
-    /// Handles the result of reading this node's own copy.
-    pub fn on_local_read(
-        &mut self,
-        cx: &mut Cx,
-        op: OpId,
-        result: Result<Siblings, StorageError>,
-    ) -> CheckedPut {
-        let me = cx.me();
-        let get = self.running.get(&op)?;
-        let result = ReplicaServer::unless_recovering(cx, &get.key, result.map_err(ReplicaError::Storage));
-        self.on_read_reply(cx, me, op, result)
-    }
-
-    /// Handles the reply of one replica.
+    /// Handles the reply of one replica, which may be this node.
     pub fn on_read_reply(
         &mut self,
         cx: &mut Cx,
@@ -272,7 +257,7 @@ impl Get {
         cx.env.read_planner.on_request(cx.now.monotonic, op, node);
         let key = self.key.clone();
         if is_local {
-            cx.storage(StorageOp::Read { key }, Waiter::Get(op));
+            cx.storage(StorageOp::Read { key }, Waiter::Get { op, began: cx.copy_status(&self.key) });
         } else {
             let request = digests::read_request(cx, op, key, needs_state);
             cx.send(node, Message::Replica(request));

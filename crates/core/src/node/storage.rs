@@ -58,16 +58,17 @@ impl Machines {
     fn on_completed(&mut self, cx: &mut Cx, waiter: Option<Waiter>, request: StorageCompletion) {
         use StorageCompletion::{Found, Hints, LeafKeys, Names, Occupied, Page, Read, Saved, TreeHashes};
         match (request, waiter) {
-            (Read { result, .. }, Some(Waiter::Get(op))) => {
-                if let Some(key) = self.gets.key_of(op) {
-                    self.rebuild_if_damaged(cx, &key, &result);
-                }
-                let checked = self.gets.on_local_read(cx, op, result);
+            (Read { result, .. }, Some(Waiter::Get { op, began })) => {
+                let Some(key) = self.gets.key_of(op) else { return };
+                self.rebuild_if_damaged(cx, &key, &result);
+                let result = ReplicaServer::unless_recovering(cx, &key, began, result);
+                let checked = self.gets.on_read_reply(cx, cx.me(), op, result);
                 self.on_put_checked(cx, checked);
             }
-            (Read { result, .. }, Some(Waiter::Read { from, op, key, digest_reply_bytes_min })) => {
+            (Read { result, .. }, Some(Waiter::Read { from, op, key, digest_reply_bytes_min, began })) => {
                 self.rebuild_if_damaged(cx, &key, &result);
-                ReplicaServer::on_read_done(cx, from, op, &key, digest_reply_bytes_min, result);
+                let result = ReplicaServer::unless_recovering(cx, &key, began, result);
+                ReplicaServer::on_read_done(cx, from, op, digest_reply_bytes_min, result);
             }
             (Read { result, .. }, Some(Waiter::CopyCheck(op))) => self.on_own_copy(cx, op, result.ok()),
             (Read { result, .. }, Some(Waiter::Dots { from, op })) => {

@@ -7,7 +7,7 @@ use crate::internal::{Message, StorageOp, Update};
 use crate::key::Key;
 use crate::message::{ReplicaError, ReplicaMessage};
 use crate::overload::Work;
-use crate::pending_storage::Waiter;
+use crate::pending_storage::{CopyStatus, Waiter};
 use crate::storage::StorageError;
 use crate::version::{Digest, Siblings};
 
@@ -21,7 +21,8 @@ impl ReplicaServer {
     pub fn on_read(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64>) {
         if cx.storage_has_room() && cx.admits_read(&key) {
             let read = StorageOp::Read { key: key.clone() };
-            cx.storage(read, Waiter::Read { from, op, key, digest_reply_bytes_min });
+            let began = cx.copy_status(&key);
+            cx.storage(read, Waiter::Read { from, op, key, digest_reply_bytes_min, began });
         } else {
             Self::read_reply(cx, from, op, Err(ReplicaError::Overloaded));
         }
@@ -33,12 +34,11 @@ impl ReplicaServer {
         cx: &mut Cx,
         from: NodeId,
         op: OpId,
-        key: &Key,
         digest_reply_bytes_min: Option<u64>,
-        result: Result<Siblings, StorageError>,
+        result: Result<Siblings, ReplicaError>,
     ) {
         let is_large = |held: &Siblings| digest_reply_bytes_min.is_some_and(|min| held.value_bytes() >= min);
-        match Self::unless_recovering(cx, key, result.map_err(ReplicaError::Storage)) {
+        match result {
             Ok(held) if !held.is_empty() && is_large(&held) => {
                 let digest = held.digest();
                 cx.send(from, Message::Replica(ReplicaMessage::DigestReply { op, digest }));
@@ -47,20 +47,17 @@ impl ReplicaServer {
         }
     }
 
-    /// Turns an empty result into an error while this node is recovering the key's partition, because it
-    /// cannot know whether the key exists.
+    /// Turns an empty result into an error if this node was recovering the key's partition during the read,
+    /// because it cannot know whether the key exists.
     pub fn unless_recovering(
         cx: &Cx,
         key: &Key,
-        result: Result<Siblings, ReplicaError>,
+        began: CopyStatus,
+        result: Result<Siblings, StorageError>,
     ) -> Result<Siblings, ReplicaError> {
-        let partition = cx.env.cluster.ring.partition(key.token());
-        match result {
-            Ok(held) if held.is_empty() && cx.env.recovering.contains(&partition) => {
-                Err(ReplicaError::Recovering)
-            }
-            result => result,
-        }
+        let held = result.map_err(ReplicaError::Storage)?;
+        let may_be_lost = held.is_empty() && [began, cx.copy_status(key)].contains(&CopyStatus::Recovering);
+        if may_be_lost { Err(ReplicaError::Recovering) } else { Ok(held) }
     }
 
     /// Confirms that this node stores exactly the state with this `digest`. The reply waits until that state
