@@ -11,7 +11,7 @@
 //! - A key that all its homes store, and that no client writes or deletes during the listing, is listed
 //!   exactly once.
 //! - After a bucket's number of homes is increased, its old keys may exist only on their first homes for a
-//!   while. They are listed unless such a home is unavailable or still catching up.
+//!   while. They are listed unless such a home is unavailable. If it is behind, another home is read too.
 //! - Only versions that a get would return count.
 //! - A home that lost its disk is not asked about a partition that it has not recovered.
 //!

@@ -11,6 +11,7 @@ use crate::internal::{Charge, QueuedValues, Update};
 use crate::invariants::SCAN_ENTRIES_MAX;
 use crate::key::Key;
 use crate::overload::StoreQueue;
+use crate::replica::LastHintAction;
 use crate::ring::Partition;
 use crate::storage::Ticket;
 use crate::time::Instant;
@@ -119,6 +120,8 @@ pub(crate) struct PendingStorage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct WaitingUpdate {
     hinted_homes: Vec<NodeId>,
+    /// Whether the update may delete the record because this node is not its home.
+    gives_record_away: bool,
     key: Key,
     charge: Charge,
 }
@@ -148,7 +151,14 @@ impl PendingStorage {
                 Update::Merge { siblings, .. } => self.values.add_state(siblings),
                 _ => self.values.add_bytes(update.value_bytes()),
             };
-            WaitingUpdate { key: key.clone(), charge, hinted_homes: update.hinted_homes().to_vec() }
+            let gives_record_away = matches!(waiter, Waiter::HandoffDrop)
+                || matches!(update, Update::Settle { settled: LastHintAction::DropRecord, .. });
+            WaitingUpdate {
+                key: key.clone(),
+                charge,
+                gives_record_away,
+                hinted_homes: update.hinted_homes().to_vec(),
+            }
         });
         self.updates_waiting += usize::from(update.is_some());
         self.updates_issued += u64::from(update.is_some());
@@ -219,6 +229,12 @@ impl PendingStorage {
             .filter_map(|(_, update)| update.as_ref())
             .filter(move |update| update.hinted_homes.contains(&home))
             .map(|update| &update.key)
+    }
+
+    /// Returns the keys whose records the store is about to delete, because this node was not their home.
+    pub fn keys_given_away(&self) -> impl Iterator<Item = &Key> {
+        let updates = self.waiting.values().filter_map(|(_, update)| update.as_ref());
+        updates.filter(|update| update.gives_record_away).map(|update| &update.key)
     }
 
     pub fn last_ticket(&self) -> Ticket {

@@ -262,6 +262,12 @@ impl Exchanges {
 
     fn start(&mut self, cx: &mut Cx, (partition, peer, purpose): (Partition, NodeId, Purpose)) {
         let op = cx.next_op();
+        // A record that this node handed off before it became a home again would compare equal, and then vanish.
+        let is_incomplete = cx
+            .env
+            .pending_storage
+            .keys_given_away()
+            .any(|key| cx.env.cluster.ring.partition(key.token()) == partition);
         let exchange = Exchange {
             timer: None,
             asked_at: cx.time(),
@@ -270,7 +276,7 @@ impl Exchanges {
             partition,
             purpose,
             open_question: None,
-            is_incomplete: false,
+            is_incomplete,
             has_awaited_sync: false,
             nodes_sent: Vec::new(),
             nodes_left: alloc::vec![TreeNode::ROOT],

@@ -82,7 +82,7 @@ struct HomeCounts {
     /// all keys.
     least: u8,
     /// The current number of homes, which for a list of buckets is that of their type. The homes after the
-    /// first `least` may lack keys, so they only replace unavailable ones.
+    /// first `least` may lack keys, so they only help out for those that are unavailable or behind.
     now: u8,
 }
 
@@ -393,12 +393,17 @@ impl ActiveListing {
             available(partition, n).filter(move |home| Some(lag(*home)) == least)
         };
         let HomeCounts { least, now } = self.homes;
-        let has_first_home =
-            |partition: &Partition| available(*partition, least).any(|home| lag(home) <= assumed_lag(cx));
-        let (with_first_home, others): (Vec<Partition>, Vec<Partition>) =
-            partitions.iter().copied().partition(has_first_home);
+        let first_lag = |partition| available(partition, least).map(lag).min();
+        // A first home that is behind may still have the only copy of old keys, so both homes are read.
+        let needs_other_home = |partition: &Partition| {
+            first_lag(*partition).is_none_or(|first| {
+                first > assumed_lag(cx) && available(*partition, now).any(|home| lag(home) < first)
+            })
+        };
+        let all = || partitions.iter().copied();
+        let of_first_homes: Vec<Partition> = all().filter(|one| first_lag(*one).is_some()).collect();
         let mut streams = Vec::new();
-        for (n, partitions) in [(least, with_first_home), (now, others)] {
+        for (n, partitions) in [(least, of_first_homes), (now, all().filter(needs_other_home).collect())] {
             let plan = plan(&partitions, cx.me(), |partition| homes(partition, n));
             let plan = plan.map_err(|UncoveredPartition(partition)| ListingError::Uncovered { partition })?;
             streams.extend(plan.into_iter().map(|one| Stream {

@@ -8,7 +8,7 @@ use super::boot_log::find_fork;
 use super::{LocalData, Stage, Startup};
 use crate::cx::Env;
 use crate::flaw::Flaw;
-use crate::membership::{Cluster, LastBoot, StoreMark};
+use crate::membership::{Cluster, LastBoot, MemberStatus, StoreMark};
 use crate::ring::RingVersion;
 
 impl Startup {
@@ -76,7 +76,9 @@ impl Startup {
             LocalData::Kept => has_missed(theirs.reaping_fence()),
             _ => has_missed(theirs.fence_saved_by_all()) || own.progress.seen > saved_ring,
         };
-        is_noticed && !env.cluster.is_gone(env.config.node) && has_forgotten
+        // A node leaves only once it has no hints. This evidence survives a restore, unlike its reports.
+        let predates_leave = own.status == MemberStatus::Left && env.hint_totals.homes().next().is_some();
+        is_noticed && !env.cluster.is_gone(env.config.node) && (has_forgotten || predates_leave)
     }
 
     /// Returns whether the disk contains the remains of a damaged store: data, but no cluster state.

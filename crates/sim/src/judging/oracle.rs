@@ -446,7 +446,6 @@ impl Oracle {
         let node = node.id();
         self.watch_output(snapshot, node, output);
         self.rest.on_output(snapshot.at_ns, node, output);
-        self.listing.on_output(snapshot.at_ns, output);
         self.quorums.end_waits(snapshot, node);
         self.saved_state.on_output(snapshot, node, output, &mut self.findings);
         match output {

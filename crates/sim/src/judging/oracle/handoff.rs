@@ -3,7 +3,8 @@
 //! Data can leave a disk in three ways:
 //!
 //! - *Handoff* drops a record from a node that is not one of its homes. At that moment, every home must
-//!   durably hold a state that covers the record. The homes may be those of any ring version in use.
+//!   durably hold a state that covers the record. The homes may be those of any ring version that was in use
+//!   when the node decided.
 //! - *Hint delivery* deletes a hint. At that moment, the home must durably hold the hinted state.
 //! - *Reaping* drops a tombstone from a home. At that moment, no disk may hold anything it superseded.
 //!
@@ -24,6 +25,7 @@ use super::findings::found;
 use super::losses::Losses;
 use super::one_value::Missing;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
+use crate::simulator::lookup::Lookup;
 use crate::simulator::workload::{Truth, WriteSet};
 
 /// How long before the removal was requested a home may have acknowledged the record.
@@ -33,6 +35,8 @@ const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
 pub struct HandoffOracle {
     /// The acknowledged writes of each key, with one write ID for looking up the others in the ground truth.
     acked: BTreeMap<Key, (WriteId, WriteSet)>,
+    /// The homes by ring version when a node last asked its store to drop a key, unless it was one of them.
+    receivers: Lookup<(NodeId, Key), Vec<Vec<NodeId>>>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -64,16 +68,31 @@ impl HandoffOracle {
         self.acked.iter().map(|(key, (example, writes))| (key, *example, writes))
     }
 
+    /// Called when `node` decides to drop `key`. The ring can change before a slow disk does so.
+    pub fn on_drop_requested(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
+        if snapshot.ring(node).is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n)) {
+            self.receivers.remove(&(node, key.clone()));
+        } else {
+            self.receivers.insert((node, key.clone()), snapshot.homes_by_ring(key));
+        }
+    }
+
+    /// Returns the homes to which `node` has handed `key` off, or `None` if it drops the key as a home.
+    pub fn receivers(&self, node: NodeId, key: &Key) -> Option<Vec<Vec<NodeId>>> {
+        self.receivers.get(&(node, key.clone())).cloned()
+    }
+
     /// Called when a node drops a record because it is not one of its homes.
     pub fn on_handoff(
         snapshot: &ClusterSnapshot<'_>,
         losses: &Losses,
         removal: Removal<'_>,
+        receivers: &[Vec<NodeId>],
         findings: &mut Findings,
     ) {
         findings.count(Promise::HandoffSafe, 1);
         let holds = |home| home != removal.node && holds_record(snapshot, losses, removal, home);
-        if let Some(home) = find_missing_home(&snapshot.homes_by_ring(removal.key), holds) {
+        if let Some(home) = find_missing_home(receivers, holds) {
             removal.report(
                 snapshot,
                 Missing::State(removal.state),

@@ -4,7 +4,7 @@
 //!
 //! A listing asks one home of each key, so it may miss a key that only some homes held. There is one
 //! exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing
-//! must contain them if it could ask those homes, and no hints were waiting for them.
+//! must contain them if it could ask those homes.
 //! If a fault silently removed keys from a disk, the oracle
 //! stops requiring them. A home that is recovering a lost disk counts as holding what the other homes held at
 //! the time of the loss.
@@ -20,7 +20,6 @@ use bytes::Bytes;
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::internal::{Event, Output};
 use cartwheel_core::listing::{
     Entry, Indexer, ListingOp, ListingReply, ListingRequest, Part, Query, index_entries,
 };
@@ -49,8 +48,6 @@ pub struct ListingOracle {
     /// The minimum time a listing's coordinator waits for a node before asking another one.
     patience_ns: u64,
     has_expiry: bool,
-    /// When a hint for each home was last removed.
-    hinted_ns: BTreeMap<NodeId, u64>,
     /// For each node that lost its disk, the keys that all other homes have held since. `None` if the
     /// scenario has no listings.
     to_recover: Option<BTreeMap<NodeId, BTreeSet<Key>>>,
@@ -101,19 +98,6 @@ impl ListingOracle {
         self.has_expiry = true;
     }
 
-    pub fn on_output(&mut self, at_ns: u64, output: &Output) {
-        if let Output::Event(Event::HintDelivered { home, .. } | Event::HintRedirected { home, .. }) = output
-        {
-            self.hinted_ns.insert(*home, at_ns);
-        }
-    }
-
-    /// Returns the homes for which a disk has hints, or had so recently that a coordinator may not know better.
-    fn hinted_homes(&self, at_ns: u64, stored: impl Iterator<Item = NodeId>) -> BTreeSet<NodeId> {
-        let recent = self.hinted_ns.iter().filter(|(_, ns)| at_ns <= **ns + 2 * self.patience_ns);
-        stored.chain(recent.map(|(home, _)| *home)).collect()
-    }
-
     fn skips_next(&mut self, at_ns: u64) -> bool {
         let begun = &mut self.begun[usize::from(at_ns >= self.faults_end_ns)];
         *begun += 1;
@@ -152,8 +136,6 @@ impl ListingOracle {
                 };
                 let required = permitted.iter().filter(is_required).cloned().collect();
                 let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
-                let stored = snapshot.processes.iter().flat_map(|process| process.disk.hint_totals());
-                let hinted = self.hinted_homes(snapshot.at_ns, stored.map(|(home, _)| home));
                 let running = ActiveListing {
                     states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
                     hidden: permitted.iter().filter(is_ever_hidden).cloned().collect(),
@@ -162,9 +144,7 @@ impl ListingOracle {
                     limit: listing.limit,
                     began_ns: snapshot.at_ns,
                     required,
-                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, |home, key| {
-                        holds(home, key) && !hinted.contains(home)
-                    }),
+                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, holds),
                     permitted,
                     returned: Vec::new(),
                 };
@@ -433,19 +413,5 @@ fn matches_query(query: &Query, key: &Key) -> bool {
         Query::Buckets { bucket_type } => key.bucket_type() == &bucket_type[..],
         Query::Keys { bucket, span } => bucket.contains(key) && span.contains(key.key()),
         Query::Index { bucket, .. } => bucket.contains(key),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_first_home_is_excused_only_while_it_has_hints_and_shortly_after() {
-        let mut oracle = ListingOracle { patience_ns: 10, ..ListingOracle::default() };
-        oracle.hinted_ns.insert(NodeId(1), 100);
-        let excused = |at_ns| Vec::from_iter(oracle.hinted_homes(at_ns, [NodeId(2)].into_iter()));
-        assert_eq!(excused(120), [NodeId(1), NodeId(2)]);
-        assert_eq!(excused(121), [NodeId(2)]);
     }
 }

@@ -198,15 +198,16 @@ impl Oracle {
 
     fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
         let Removal { node, key, state, .. } = removal;
-        let is_home = snapshot.ring(node).is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n));
-        if is_home && !state.is_found() {
+        let receivers = self.handoff.receivers(node, key);
+        if receivers.is_none() && !state.is_found() {
             let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
             HandoffOracle::on_reaped(snapshot, removal, may_return, &self.outdated_disks, &mut self.findings);
             self.retention.on_reaped(snapshot, removal, &mut self.findings);
             self.known.reaped_tombstones.on_reaped(snapshot, key, state);
         } else {
-            HandoffOracle::on_handoff(snapshot, &self.known.losses, removal, &mut self.findings);
-            self.check_last_copy(snapshot, removal, &snapshot.homes_by_ring(key));
+            let receivers = receivers.unwrap_or_else(|| snapshot.homes_by_ring(key));
+            HandoffOracle::on_handoff(snapshot, &self.known.losses, removal, &receivers, &mut self.findings);
+            self.check_last_copy(snapshot, removal, &receivers);
             self.regular_reads.on_copy_lost(node, Some(key));
         }
         self.known.losses.on_copy_dropped(snapshot.at_ns, node, key);

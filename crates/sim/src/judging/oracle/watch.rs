@@ -89,6 +89,9 @@ impl Oracle {
                         || self.known.losses.has_lost(node) || self.in_doubt.contains(&node);
                     self.fences.on_merge(snapshot.at_ns, node, key, may_have_forgotten, findings);
                 }
+                StorageOp::Apply { key, update: Update::Drop { .. } } => {
+                    self.handoff.on_drop_requested(snapshot, node, key);
+                }
                 StorageOp::SaveCluster { cluster } => self.codecs.on_cluster(origin, cluster, findings),
                 _ => {}
             },
