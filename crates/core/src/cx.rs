@@ -1,6 +1,7 @@
 //! The state that all state machines of a node share, and the context in which they handle one input.
 
 mod planted_bugs;
+mod storage_rules;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -423,6 +424,7 @@ impl Cx<'_> {
 
     #[inline(always)]
     pub fn storage(&mut self, op: StorageOp, waiter: Waiter) {
+        self.assert_allowed(&op, &waiter);
         if self.env.pending_storage.busy_since().is_none() {
             self.env.pending_storage.record_progress(self.now.monotonic);
         }

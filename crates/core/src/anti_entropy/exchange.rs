@@ -261,6 +261,10 @@ impl Exchanges {
     }
 
     fn start(&mut self, cx: &mut Cx, (partition, peer, purpose): (Partition, NodeId, Purpose)) {
+        assert!(
+            purpose != Purpose::Receive || cx.env.cluster.all_have_seen(cx.env.cluster.ring.version()),
+            "a new home fetches before all members write to it"
+        );
         let op = cx.next_op();
         // A record that this node handed off before it became a home again would compare equal, and then vanish.
         let is_incomplete = cx
@@ -531,6 +535,11 @@ impl Exchanges {
             && exchange.purpose != Purpose::Compare
             && !exchange.is_incomplete
         {
+            assert!(exchange.nodes_left.is_empty(), "a fetch skips a part of the tree");
+            assert!(exchange.leaves_left.is_empty(), "a fetch skips leaves that differ");
+            assert!(exchange.repairs.keys_left.is_empty(), "a fetch skips keys that differ");
+            assert!(exchange.repairs.reads.is_empty(), "a fetch ends before its records have arrived");
+            assert_eq!(exchange.repairs.merges_in_flight, 0, "a fetch ends before its records are durable");
             self.schedule.finish_fetch(cx, exchange.partition, exchange.peer, exchange.purpose);
         }
         self.schedule_next(cx);

@@ -370,6 +370,12 @@ impl Cluster {
         EffectiveProps { policy, datatype, write_once, ..self.within_n(of_type.with(own)) }
     }
 
+    /// Returns the `n_val` that an operator has given the bucket of `key`, or else its type.
+    pub(crate) fn n_val_of(&self, key: &Key) -> Option<u8> {
+        let own = self.bucket_props(key).and_then(|register| register.value.n_val);
+        own.or_else(|| self.props_of_type(key.bucket_type())?.n_val)
+    }
+
     fn bucket_props(&self, key: &Key) -> Option<&Register<Props>> {
         // A lookup has to copy the names, so with few buckets a linear scan is faster.
         if self.props.len() > BUCKETS_SCANNED_MAX {

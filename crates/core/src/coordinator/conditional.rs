@@ -15,6 +15,7 @@ use super::Caller;
 use crate::boundary::{Answer, Condition, UnmetCondition};
 use crate::coordinator::put::PutRequest;
 use crate::time::Instant;
+use crate::version::Value;
 
 /// A put that waits for a get.
 #[derive(Clone, Debug)]
@@ -45,6 +46,17 @@ impl ConditionalPut {
 }
 
 impl Condition {
+    /// Asserts that the client of a put that meets this condition knows every value in `read`.
+    pub(crate) fn assert_covers(&self, read: &Answer) {
+        for version in read.siblings.versions().iter().filter(|version| version.value != Value::Tombstone) {
+            let Self::NotModified(context) = self else { panic!("a put ignores if_none_match") };
+            assert!(
+                context.0.contains(version.dot) || *context == read.context(),
+                "a put ignores if_not_modified"
+            );
+        }
+    }
+
     /// Returns why the result of a get violates this condition, or `None` if it meets it.
     pub fn unmet(&self, read: &Answer) -> Option<UnmetCondition> {
         let state = &read.siblings;

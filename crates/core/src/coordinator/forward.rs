@@ -324,6 +324,7 @@ impl ForwardedPuts {
         }
         match forward.candidates.pop() {
             Some(next) if next == cx.me() => {
+                assert!(forward.coordinator.is_none(), "a forwarder takes a put back from its coordinator");
                 let ForwardedPut { caller, mut put, undecided, .. } = self.end(cx, op)?;
                 if put.may_be_applied || !undecided.is_empty() {
                     // The put has waited, and later ones may have overtaken it, so the write keeps its
@@ -347,7 +348,8 @@ impl ForwardedPuts {
     }
 
     fn fail(&mut self, cx: &mut Cx, op: OpId, error: ClientError) {
-        if let Some(ForwardedPut { caller, put, .. }) = self.end(cx, op) {
+        if let Some(ForwardedPut { caller, put, coordinator, .. }) = self.end(cx, op) {
+            assert!(coordinator.is_none() || put.may_be_applied, "a running put is reported as not applied");
             put.refuse(cx, caller, error);
         }
     }

@@ -311,6 +311,9 @@ impl Get {
     }
 
     fn respond(&mut self, cx: &mut Cx, result: Result<Answer, ClientError>) -> CheckedPut {
+        if result.is_ok() && !cx.has(Flaw::ErrorsAreVotes) {
+            self.assert_options_are_met(cx);
+        }
         // The remaining replies only serve read repair.
         self.timing.expires_at = self.timing.expires_at.min(cx.time() + cx.env.config.request_timeout);
         match self.caller.take()? {

@@ -217,6 +217,7 @@ impl Puts {
             put.report_unmet_quorum(cx);
         }
         if put.callers.is_empty() {
+            assert!(put.slots.pending_nodes(cx.me()).is_empty(), "a put ends before each home has a hint");
             self.finish(cx, op);
         } else if put.next_needs().is_some() {
             self.restart(cx, op, &[]);
@@ -225,6 +226,7 @@ impl Puts {
 
     fn finish(&mut self, cx: &mut Cx, op: OpId) {
         let Some(put) = self.running.remove(&op) else { return };
+        assert!(put.callers.is_empty(), "a put ends without a response");
         cx.env.peer_requests.end(op);
         cx.disarm(put.timer_at, Timer::Put(op));
         self.memory.record_end(put.identity, &put.request.key, op, put.dot(), Retention::of(cx));

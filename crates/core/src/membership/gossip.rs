@@ -421,6 +421,10 @@ impl Gossip {
         self.timer = None;
         if cx.startup.stage() == Stage::Stale {
             self.keep_data_if_cleared(cx);
+            assert!(
+                cx.startup.stage() == Stage::Stale || cx.env.needs_recovery,
+                "a node keeps a stale disk without fetching the rest"
+            );
             self.send_digest_to_all(cx);
             return self.rearm(cx);
         }
@@ -515,6 +519,8 @@ impl Gossip {
             cx.env.cluster.ring.phase().is_none() && member.progress.seen == version && work.is_drained;
         self.is_closing = is_relieved && (is_done || self.is_closing);
         if self.is_closing && is_done && work.oldest_ring.is_none() && !work.has_puts {
+            assert!(cx.env.hint_totals.totals().is_empty(), "a node leaves with hints");
+            assert!(cx.env.pending_storage.busy_since().is_none(), "a node leaves while it stores a write");
             self.change(cx, |cluster| cluster.set_status(me, MemberStatus::Left));
         }
     }

@@ -31,6 +31,8 @@ impl Machines {
 
     /// Starts a request that has been admitted.
     pub(super) fn serve(&mut self, cx: &mut Cx, client: ClientCall) {
+        assert!(cx.startup.is_serving(), "a node serves a client from a disk that may be stale");
+        assert!(cx.env.cluster.is_active(cx.me()), "a node that is not a member serves a client");
         let call = client.request.call;
         if let Err(error) = self.start_request(cx, client) {
             cx.reply(call, Err(error));

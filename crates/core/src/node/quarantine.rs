@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::Machines;
 use crate::cx::Cx;
+use crate::flaw::Flaw;
 use crate::id::OpId;
 use crate::internal::Output;
 use crate::key::Key;
@@ -26,6 +27,10 @@ impl Machines {
             if is_writing || !self.rescue.advance(cx, &order) {
                 return;
             }
+        }
+        cx.startup.assert_justified(cx.env, cx.time(), Verdict::Quarantine);
+        if cx.startup.has_unreplicated_writes() && !cx.has(Flaw::OldCopyDropsNewWrites) {
+            self.rescue.assert_complete(cx);
         }
         let seen = cx.startup.stop();
         cx.out.push(Output::StartOver { seen, number: cx.env.boot.number });

@@ -135,8 +135,12 @@ impl Machines {
         // The write must be later than everything that the get has found.
         let write = Arc::make_mut(&mut put.write);
         write.written_at = write.written_at.max(read.context().write_time(cx.now.wall));
-        match condition.unmet(&read.expired(|| cx.cluster_time().for_reads)) {
-            None => self.coordinate_or_forward(cx, caller, put),
+        let read = read.expired(|| cx.cluster_time().for_reads);
+        match condition.unmet(&read) {
+            None => {
+                condition.assert_covers(&read);
+                self.coordinate_or_forward(cx, caller, put);
+            }
             Some(unmet) => answer_caller(cx, caller, Err(ClientError::Unfit(unmet))),
         }
     }

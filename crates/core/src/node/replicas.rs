@@ -53,7 +53,7 @@ impl Machines {
                 if fence != UNFENCED {
                     self.gossip.adopt_fence(cx, from, fence);
                 }
-                if hint_home.is_none() && !cx.is_home(&key) {
+                if hint_home.is_none_or(|home| home == cx.me()) && !cx.is_home(&key) {
                     let partition = cx.env.cluster.ring.partition(key.token());
                     self.handoff.schedule_check(cx, partition);
                 } else if hint_home.is_none() && cx.env.config.healing.read_repair {

@@ -331,7 +331,7 @@ impl Reaper {
         let count = due.min(cx.env.config.reap_limits.batch_max as usize);
         let candidates: Vec<Candidate> = self.candidates.drain(..count).collect();
         let to_exceed = candidates.iter().filter_map(|candidate| candidate.highest_fence);
-        let fence = to_exceed.map(|fence| fence + 1).fold(cx.env.cluster.fence, u64::max);
+        let fence = to_exceed.map(|fence| fence.saturating_add(1)).fold(cx.env.cluster.fence, u64::max);
         cx.cleanup_done(count);
         let round = Round {
             op: cx.next_op(),
@@ -395,6 +395,8 @@ impl Reaper {
     /// Advances each tombstone of a completed round: to another round, to a retention timestamp, or to its
     /// deletion.
     fn apply_agreement(&mut self, cx: &Cx, round: Round) {
+        assert!(round.unanswered.is_empty(), "a round of reaping ends before all members agree");
+        assert!(cx.env.cluster.ring.phase().is_none(), "tombstones are reaped while partitions move");
         let retention = retention::in_force(cx);
         let agreements_needed = if retention.is_some() { retention::AGREEMENTS } else { 2 };
         for candidate in round.candidates {
@@ -406,6 +408,10 @@ impl Reaper {
                 self.enqueue(Candidate { key, digest, due, pause, agreements, highest_fence });
                 continue;
             };
+            assert!(
+                round.fence >= previous_fence.saturating_add(1),
+                "a reaping does not fence out late writes"
+            );
             self.known.remove(&key);
             if let Some(retention) = retention {
                 let stamp = Stamp::new(digest, previous_fence, cx.cluster_time().for_writes, retention);

@@ -115,10 +115,9 @@ impl Rescue {
             Some(Part::Hints(_)) => order.first_hinted_boot,
             _ => order.first_boot,
         };
-        let defaults = cx.env.config.effective_props();
         for (key, siblings) in records {
             // If the bucket has gained homes since the disk was copied, they may not have fetched its keys.
-            let is_single = |cluster: &Arc<Cluster>| cluster.effective_props(&key, &defaults).n == 1;
+            let is_single = |cluster: &Arc<Cluster>| cluster.n_val_of(&key) == Some(1);
             let is_young = |version: &Version| {
                 version.dot.actor.node == cx.me()
                     && order.written_since.is_some_and(|since| version.written_at >= since)
@@ -173,6 +172,15 @@ impl Rescue {
         }
         self.step = Step::Idle;
         true
+    }
+
+    /// Asserts that the last pass has seen all updates, and has nothing left to send.
+    pub fn assert_complete(&self, cx: &Cx) {
+        let storage = &cx.env.pending_storage;
+        let (updates, first_boot) = self.pass.expect("a node quarantines its writes without a rescue");
+        assert_eq!(updates, storage.updates_issued(), "a rescue has missed an update");
+        assert!(storage.busy_since().is_none(), "a rescue ends while the store is writing");
+        assert!(first_boot.is_none() || self.parts.is_empty(), "a rescue skips a part of the store");
     }
 
     pub fn awaits_reply(&self, op: OpId) -> bool {

@@ -29,6 +29,8 @@ pub(super) struct UnreplicatedWrites {
     pub boots: Option<UnreplicatedBoots>,
     /// Whether the saved cluster state must contain `boots`.
     must_be_saved: bool,
+    /// What the saved cluster state contains.
+    saved: Option<UnreplicatedBoots>,
     /// The members that have not yet reported what they remember of this store.
     unheard: BTreeSet<NodeId>,
     is_known_to_majority: bool,
@@ -58,6 +60,26 @@ impl Startup {
         self.unreplicated.record_write_quorum(boot, w);
     }
 
+    /// Returns whether this store has recorded a put with W = 1.
+    pub fn has_unreplicated_writes(&self) -> bool {
+        self.unreplicated.boots.is_some_and(|boots| !boots.are_shared)
+    }
+
+    /// Asserts that a write which only this store has would be rescued. While a member may know that the disk
+    /// is stale, that must hold after a crash too.
+    pub fn assert_can_rescue(&self) {
+        // A damaged store finds its writes by their age.
+        if self.is_store_damaged {
+            return;
+        }
+        let UnreplicatedWrites { unheard, saved, .. } = &self.unreplicated;
+        assert!(self.has_unreplicated_writes(), "a node forgets that it has the only copy of a write");
+        assert!(
+            unheard.is_empty() || saved.is_some_and(|boots| !boots.are_shared),
+            "a node acknowledges the only copy of a write before it has saved that it has one"
+        );
+    }
+
     pub fn holds_back_unreplicated_writes(&self) -> bool {
         self.unreplicated.awaits_save
     }
@@ -84,7 +106,7 @@ impl Startup {
 
 impl UnreplicatedWrites {
     pub fn new(saved: Option<UnreplicatedBoots>) -> Self {
-        Self { boots: saved, must_be_saved: saved.is_some(), ..Self::default() }
+        Self { boots: saved, saved, must_be_saved: saved.is_some(), ..Self::default() }
     }
 
     pub fn to_save(&self) -> Option<UnreplicatedBoots> {
@@ -110,6 +132,7 @@ impl UnreplicatedWrites {
     }
 
     pub fn on_saved(&mut self, saved: Option<UnreplicatedBoots>) {
+        self.saved = saved;
         self.awaits_save &= saved != self.to_save();
     }
 

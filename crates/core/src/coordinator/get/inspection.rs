@@ -1,7 +1,9 @@
 //! Read-only queries about running gets, and their invariants.
 
-use super::{Get, GetCaller, Gets};
+use super::{Get, GetCaller, Gets, SloppyReads};
 use crate::coordinator::PutRequest;
+use crate::coordinator::quorum::Role;
+use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::OpId;
@@ -48,6 +50,35 @@ impl Gets {
 }
 
 impl Get {
+    /// Asserts that the replies themselves justify a successful response.
+    pub(super) fn assert_options_are_met(&self, cx: &Cx) {
+        let needs = self.tally.needs();
+        let voters = || {
+            self.reads.iter().filter(|read| read.state().is_some() && self.tally.by().contains(&read.node))
+        };
+        if !self.not_found.notfound_ok {
+            assert!(voters().all(|read| !read.is_not_found()), "a get ignores notfound_ok");
+            if self.merged.is_empty() {
+                let mut homes = self.reads.iter().filter(|read| read.role == Role::Home);
+                assert!(
+                    homes.any(|read| read.state().is_some()),
+                    "a get finds nothing without a home's reply"
+                );
+                return;
+            }
+        }
+        let homes = voters().filter(|read| read.role == Role::Home).count();
+        assert!(voters().count() >= needs.total.into(), "a get succeeds without R replies");
+        assert!(homes >= needs.homes_min().into(), "a get succeeds with too few homes");
+        if voters().any(|read| read.role == Role::Fallback && read.is_not_found()) {
+            assert!(cx.env.config.fallbacks_fill_reads, "a get ignores fallbacks_fill_reads");
+            assert!(
+                matches!(self.caller, Some(GetCaller::Client(_, SloppyReads::Allowed))),
+                "a write relies on a sloppy read"
+            );
+        }
+    }
+
     fn check_invariants(&self, node: &Inspection, op: OpId) {
         assert!(node.has_timer(self.timing.timer_at, Timer::Get(op)), "a get has no timer");
         assert!(node.routes_replies(op, Requester::Gets), "replies do not reach a get");

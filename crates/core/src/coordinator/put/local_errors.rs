@@ -92,6 +92,7 @@ impl Puts {
 impl Put {
     /// Removes the selected callers, and returns a request for each of them.
     pub fn take_callers(&mut self, is_selected: impl Fn(Caller) -> bool) -> Vec<(Caller, PutRequest)> {
+        assert!(self.new_state.is_none(), "a write that has its dot is coordinated again");
         let taken = self.callers.extract_if(.., |waiting| is_selected(waiting.caller));
         let request = |expires_at, needs| PutRequest { needs, expires_at, ..self.request.clone() };
         taken.map(|waiting| (waiting.caller, request(waiting.expires_at, waiting.needs))).collect()

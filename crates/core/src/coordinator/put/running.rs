@@ -101,6 +101,7 @@ impl Put {
         let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
             (cx.env.is_unavailable(node) && !needed.contains(&node)) || silent_nodes.contains(&node)
         });
+        assert!(hint_home.is_some() || slots.is_home(cx.me()), "a fallback coordinates without a hint");
         let policy = cx.policy(&request.key);
         let put = Self {
             identity,
@@ -145,6 +146,7 @@ impl Put {
 
     pub fn send(&self, cx: &mut Cx, op: OpId, to: NodeId, hint_home: Option<NodeId>) {
         let Some(NewState { siblings, .. }) = &self.new_state else { return };
+        assert!(hint_home.is_some() || self.slots.may_omit_hint(to), "a fallback gets no hint");
         cx.send_write(to, op, self.request.key.clone(), siblings.clone(), hint_home);
     }
 
@@ -187,7 +189,17 @@ impl Put {
 
     /// Acknowledges the write. Callers that need a stronger quorum keep waiting.
     pub fn acknowledge(&mut self, cx: &mut Cx, answer: &Answer) {
+        if self.request.needs.total == 1 && self.local_write.ticket.is_some() && answer.by == [cx.me()] {
+            cx.startup.assert_can_rescue();
+        }
+        // During a ring change, each set of homes has its own quorum.
+        let has_one_quorum = !self.tally.is_joint() && !cx.has(Flaw::WCountsPartitions);
+        let homes = self.homes_with_copy();
         for waiting in self.callers.extract_if(.., |waiting| self.request.needs.implies(waiting.needs)) {
+            if has_one_quorum {
+                assert!(answer.by.len() >= waiting.needs.total.into(), "a put succeeds without W copies");
+                assert!(homes >= waiting.needs.homes_min().into(), "a put succeeds with too few homes");
+            }
             answer_caller(cx, waiting.caller, Ok(answer.clone()));
         }
     }

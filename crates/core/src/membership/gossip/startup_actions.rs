@@ -16,6 +16,7 @@ impl Gossip {
         if cx.startup.verdict_after_start(cx.env, cx.time(), trigger) != Verdict::Serve {
             return;
         }
+        cx.startup.assert_justified(cx.env, cx.time(), Verdict::Serve);
         cx.startup.start_serving();
         if cx.env.boot.cluster.is_some() {
             self.update_own_entry(cx);
@@ -36,6 +37,7 @@ impl Gossip {
         if !matches!(verdict, Verdict::Keep | Verdict::KeepDespiteRisk) {
             return;
         }
+        cx.startup.assert_justified(cx.env, cx.time(), verdict);
         let latest = cx.startup.keep_data(cx.env, cx.now.monotonic, verdict);
         if verdict == Verdict::KeepDespiteRisk {
             cx.event(Event::OldDataKept);
@@ -150,6 +152,7 @@ impl Gossip {
 
     /// Records in the cluster state whether this node still lacks data, so that a restart does not forget it.
     pub(super) fn set_lost(&mut self, cx: &mut Cx, is_lost: bool) {
+        assert!(is_lost || cx.env.recovering.is_empty(), "a recovering node reports that it has all data");
         let me = cx.me();
         self.change(cx, |cluster| cluster.members.update(me, |own| own.lost.set_if_different(me, is_lost)));
     }

@@ -147,6 +147,9 @@ impl Record {
             seen.join(&tombstone.past);
             seen.insert(tombstone.dot);
         }
+        if settings.policy == Policy::KeepSiblings {
+            self.assert_replaces_only_read_values(&seen, &write.context.0);
+        }
         let seen = seen.with_latest(WallTime::default()).with_newest_attempt(write.request, &self.siblings);
         let seen = with_newest_retries(seen, settings.past_entries_max, settings.limits);
         if seen.entries().len() <= settings.past_entries_max
@@ -156,6 +159,17 @@ impl Record {
             return seen;
         }
         pruned(&seen, &actors(&self.siblings), settings.past_entries_max)
+    }
+
+    fn assert_replaces_only_read_values(&self, past: &VersionVector, context: &VersionVector) {
+        let versions = self.siblings.versions();
+        for Version { dot, .. } in versions.iter().filter(|version| version.value != Value::Tombstone) {
+            let was_replaced = || versions.iter().any(|other| other.past.contains(*dot));
+            assert!(
+                context.contains(*dot) || !past.contains(*dot) || was_replaced(),
+                "a write replaces a value that its client has not read"
+            );
+        }
     }
 
     /// Returns the tombstones that a write replaces even if its `context` does not cover them, because no

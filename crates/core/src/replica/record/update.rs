@@ -265,7 +265,32 @@ impl Update {
             }
         }
         let change = Change { siblings: record.siblings.clone(), dot, stamp, newly_owed: homes_added };
-        Ok((is_kept.then_some(record), change))
+        let updated = is_kept.then_some(record);
+        self.assert_keeps_hints(stored, updated.as_ref());
+        Ok((updated, change))
+    }
+
+    /// Asserts that this update has stored its hints, and has removed only what others are known to have.
+    fn assert_keeps_hints(&self, before: Option<&Record>, after: Option<&Record>) {
+        let has_hint = |home: &NodeId| after.is_some_and(|record| record.hints.contains(home));
+        assert!(self.hinted_homes().iter().all(has_hint), "an update omits its hint");
+        let Some(before) = before else { return };
+        let (released, is_held_elsewhere) = match self {
+            Self::Settle { home, delivered, .. } if before.siblings.digest() == *delivered => {
+                (Some(home), true)
+            }
+            Self::Redirect { home, .. } => (Some(home), false),
+            Self::Drop { held } => (None, before.siblings.digest() == *held),
+            _ => (None, false),
+        };
+        assert!(
+            before.hints.iter().all(|home| has_hint(home) || released == Some(home)),
+            "an update deletes an undelivered hint"
+        );
+        assert!(
+            after.is_some() || is_held_elsewhere || before.siblings.is_empty(),
+            "an update deletes versions that no other node has confirmed"
+        );
     }
 
     fn apply_up_to(

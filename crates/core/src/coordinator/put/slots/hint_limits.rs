@@ -41,6 +41,11 @@ impl Slots {
         None
     }
 
+    /// Returns whether `node` is a home, or has had no room for a hint.
+    pub fn may_omit_hint(&self, node: NodeId) -> bool {
+        self.is_home(node) || self.full_fallbacks.contains(&node)
+    }
+
     /// Returns whether `node` has rejected the write, and not just its hint.
     pub fn has_refused(&self, node: NodeId) -> bool {
         self.refusals.contains(&node) && !self.full_fallbacks.contains(&node)
