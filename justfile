@@ -152,7 +152,7 @@ digests:
 
 # Write the digests, and also accept how often these seeds use each exemption. First find out why a sum has grown.
 exemptions:
-    sums=$(cargo run --profile quick -- fuzz --seeds 0..500 --digests 2>&1 > ci/digests.txt) && echo "$sums" | grep '^exemption ' > ci/exemptions.txt
+    sums=$(cargo run --profile quick -- fuzz --seeds 0..500 --digests 2>&1 > ci/digests.txt) && echo "$sums" | grep -E '^(exemption|skipped) ' > ci/exemptions.txt
 
 # Generate the Rust code of the .proto files again.
 protos:

@@ -63,12 +63,12 @@ fi
 # thread or two. After a protocol or simulator change that affects them, update them with `just digests`.
 "$cartwheel" fuzz --seeds 0..500 --threads "$threads" --digests 2>"$work/sums" | cmp ci/digests.txt - || { cat "$work/sums"; exit 1; }
 
-# A bug can hide behind an exemption, so no exemption's count over these seeds may grow by half unless
+# A bug can hide behind an exemption or a skipped case, so no count over these seeds may grow by half unless
 # `just exemptions` has accepted it.
 awk '
   NR == FNR { accepted[$3] = $2; next }
-  $1 != "exemption" { next }
+  $1 != "exemption" && $1 != "skipped" { next }
   { sums++ }
-  2 * $2 >= 3 * accepted[$3] { print "the exemption " $3 " was used " $2 " times instead of " accepted[$3] + 0; grown = 1 }
+  2 * $2 >= 3 * accepted[$3] { print "the excuse " $3 " was used " $2 " times instead of " accepted[$3] + 0; grown = 1 }
   END { if (!sums) print "fuzz has printed no sums"; exit grown || !sums }
 ' ci/exemptions.txt "$work/sums"

@@ -193,34 +193,51 @@ impl fmt::Display for Ruling {
     }
 }
 
-/// Defines [`Exemption`], with the name and the limit of each variant.
-macro_rules! exemptions {
-    ($($variant:ident = $name:literal: $limit:literal,)*) => {
-        /// A documented limit of Cartwheel that excuses what would otherwise be a violation.
+/// Defines an enum of excuses, with the name and the description of each variant.
+macro_rules! excuses {
+    ($(#[$doc:meta])* $excuse:ident, $describe:ident; $($variant:ident = $name:literal: $text:literal,)*) => {
+        $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[non_exhaustive]
-        pub enum Exemption {
-            $(#[doc = $limit] #[serde(rename = $name)] $variant,)*
+        pub enum $excuse {
+            $(#[doc = $text] #[serde(rename = $name)] $variant,)*
         }
 
-        impl Exemption {
-            /// All exemptions, in report order.
+        impl $excuse {
+            /// All variants, in report order.
             pub const ALL: &[Self] = &[$(Self::$variant),*];
 
-            /// Returns the name that reports use, such as `repeated_by_client`.
+            /// Returns the name that reports use, in snake case.
             pub fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)* }
             }
 
-            /// Describes the limit in one sentence, without a final period.
-            pub fn limit(self) -> &'static str {
-                match self { $(Self::$variant => $limit,)* }
+            /// Returns a description of one sentence, without a final period.
+            pub fn $describe(self) -> &'static str {
+                match self { $(Self::$variant => $text,)* }
             }
         }
     };
 }
 
-exemptions! {
+excuses! {
+    /// Why a check did not apply to a case. Unlike an [`Exemption`], it is no limit of a guarantee.
+    Skip, reason;
+    Unreachable = "unreachable": "A fault or the clients' load kept the needed nodes out of reach",
+    TooFewVoters = "too_few_voters": "Too few members were serving, or had the data for the request's options",
+    NoResponse = "no_response": "A write's client crashed or could not connect, or its request could not be met",
+    DataLost = "data_lost": "A fault had destroyed what a node was to hold or remember",
+    ClusterChanged = "cluster_changed": "An operator had changed the members or the number of homes",
+    OneValue = "one_value": "An operator had made the bucket keep one value",
+    Retried = "retried": "The client had sent the write more than once",
+    MayReturn = "may_return": "An exemption allowed a replaced version to return",
+    SlowTransfer = "slow_transfer": "A large message had extended the request's timeout",
+    Sampled = "sampled": "Only a sample of an application's listings is checked",
+}
+
+excuses! {
+    /// A documented limit of Cartwheel that excuses what would otherwise be a violation.
+    Exemption, limit;
     RepeatedByClient = "repeated_by_client": "A write that its client retries may take effect twice",
     OneValueBucket = "one_value_bucket": "A bucket that keeps one value drops concurrent writes",
     PrunedPast = "pruned_past": "A version may return after many later actors have written its key",
@@ -273,6 +290,9 @@ pub struct Judgement {
     pub service: BTreeMap<Service, Ruling>,
     /// How often each exemption was used. Unused ones have no entry.
     pub exemptions: BTreeMap<Exemption, u64>,
+    /// How many cases the checks skipped, by reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub skipped: BTreeMap<Skip, u64>,
     /// Details of the first violations of each check. Omitted from JSON and ignored by `==`.
     #[serde(skip)]
     pub violations: Vec<Violation>,
@@ -280,8 +300,9 @@ pub struct Judgement {
 
 impl PartialEq for Judgement {
     fn eq(&self, other: &Self) -> bool {
-        let Self { guarantees, service, exemptions, violations: _ } = self;
+        let Self { guarantees, service, exemptions, skipped, violations: _ } = self;
         (guarantees, service, exemptions) == (&other.guarantees, &other.service, &other.exemptions)
+            && *skipped == other.skipped
     }
 }
 
@@ -316,11 +337,19 @@ impl Judgement {
         }
     }
 
+    /// Counts `cases` more cases that a check skipped.
+    pub fn skip(&mut self, reason: Skip, cases: u64) {
+        if cases > 0 {
+            *self.skipped.entry(reason).or_default() += cases;
+        }
+    }
+
     /// Adds the cases, violations and exemptions of another run.
     pub fn add(&mut self, other: &Self) {
         add_rulings(&mut self.guarantees, &other.guarantees);
         add_rulings(&mut self.service, &other.service);
         other.exemptions.iter().for_each(|(exemption, uses)| self.exempt(*exemption, *uses));
+        other.skipped.iter().for_each(|(reason, cases)| self.skip(*reason, *cases));
         other.violations.iter().cloned().for_each(|violation| self.note(violation));
     }
 
@@ -344,7 +373,7 @@ fn add_rulings<K: Copy + Ord>(sums: &mut BTreeMap<K, Ruling>, others: &BTreeMap<
     }
 }
 
-/// Writes one newline-terminated line per checker, and one per exemption that was used.
+/// Writes one newline-terminated line per checker, and one per exemption or reason to skip that was used.
 impl fmt::Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (judge, ruling) in self.rulings() {
@@ -357,6 +386,9 @@ impl fmt::Display for Judgement {
         }
         for (exemption, uses) in &self.exemptions {
             writeln!(f, "exemption     {uses} {}: {}", exemption.name(), exemption.limit())?;
+        }
+        for (skip, cases) in &self.skipped {
+            writeln!(f, "skipped       {cases} {}: {}", skip.name(), skip.reason())?;
         }
         Ok(())
     }

@@ -60,7 +60,7 @@ pub use durability::lost;
 pub use former_names::*;
 pub use history::{Copies, Copy, History, Operation, Outcome, WriteId};
 pub use internals::{FailedGet, Internals, Load, Peaks, ServiceLog};
-pub use judgement::{Exemption, Guarantee, Judge, Judgement, Ruling, Service};
+pub use judgement::{Exemption, Guarantee, Judge, Judgement, Ruling, Service, Skip};
 pub use judges::{judge_guarantees, judge_service};
 pub use observations::{
     Attempt, Change, Delays, Failure, KeyHistory, KeyKind, Listing, Observations, Outage, Part, Read,

@@ -143,6 +143,9 @@ pub fn run(args: &Args) -> CommandResult {
         for (exemption, uses) in &campaign.judgement.exemptions {
             print_progress(&format!("exemption     {uses} {}", exemption.name()));
         }
+        for (reason, cases) in &campaign.judgement.skipped {
+            print_progress(&format!("skipped       {cases} {}", reason.name()));
+        }
     }
     if args.github || std::env::var_os("GITHUB_ACTIONS").is_some() {
         // GitHub reads both streams, whereas programs that parse the results read only standard output.

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use super::timetable::Timetable;
 use crate::history::Outcome;
 use crate::internals::{FailedGet, Internals};
-use crate::judgement::Exemption;
+use crate::judgement::{Exemption, Skip};
 use crate::observations::{Attempt, Delays, Failure, Observations, Outage, Part, Write};
 use crate::verdict::seconds;
 
@@ -64,22 +64,31 @@ fn path(from: u32, to: u32) -> [Part; 4] {
 }
 
 impl<'a> Case<'a> {
-    pub fn of_write(run: &'a Timetables<'a>, write: &Write, attempt: &'a Attempt) -> Option<Self> {
-        let case =
-            Self { run, attempt, failure: attempt.failure.as_ref()?, first_ns: write.began_ns(), get: None };
-        case.has_enough_nodes().then_some(case)
+    pub fn of_write(run: &'a Timetables<'a>, write: &Write, attempt: &'a Attempt) -> Result<Self, Skip> {
+        let case = Self {
+            run,
+            attempt,
+            failure: attempt.failure.as_ref().ok_or(Skip::NoResponse)?,
+            first_ns: write.began_ns(),
+            get: None,
+        };
+        case.with_enough_nodes()
     }
 
-    pub fn of_get(run: &'a Timetables<'a>, get: &'a FailedGet) -> Option<Self> {
+    pub fn of_get(run: &'a Timetables<'a>, get: &'a FailedGet) -> Result<Self, Skip> {
         let attempt = &get.attempt;
         let case = Self {
             run,
             attempt,
-            failure: attempt.failure.as_ref()?,
+            failure: attempt.failure.as_ref().ok_or(Skip::NoResponse)?,
             first_ns: attempt.began_ns,
             get: Some(get),
         };
-        (case.has_enough_nodes() && case.talks(attempt.node, attempt.node, attempt.began_ns)).then_some(case)
+        if case.talks(attempt.node, attempt.node, attempt.began_ns) {
+            case.with_enough_nodes()
+        } else {
+            Err(Skip::Unreachable)
+        }
     }
 
     pub fn excuse(&self) -> Option<Exemption> {
@@ -112,9 +121,12 @@ impl<'a> Case<'a> {
         )
     }
 
-    fn has_enough_nodes(&self) -> bool {
+    fn with_enough_nodes(self) -> Result<Self, Skip> {
         let asked = self.attempt.node;
-        self.failure.members.contains(&asked) && self.has_quorum(|to| self.reaches(asked, to))
+        if !self.failure.members.contains(&asked) || !self.has_quorum(|_| true) {
+            return Err(Skip::TooFewVoters);
+        }
+        if self.has_quorum(|to| self.reaches(asked, to)) { Ok(self) } else { Err(Skip::Unreachable) }
     }
 
     fn has_quorum(&self, is_usable: impl Fn(u32) -> bool) -> bool {

@@ -17,7 +17,9 @@ pub fn judge_service(observations: &Observations, log: &ServiceLog) -> Judgement
     let timetables = Timetables::of(observations);
     let mut gets = Tally { cases: log.gets_succeeded, ..Tally::default() };
     for get in &log.failed_gets {
-        let Some(case) = Case::of_get(&timetables, get) else { continue };
+        let Ok(case) = Case::of_get(&timetables, get).map_err(|reason| judgement.skip(reason, 1)) else {
+            continue;
+        };
         gets.cases += 1;
         match case.excuse() {
             Some(exemption) => judgement.exempt(exemption, 1),

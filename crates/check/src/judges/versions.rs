@@ -7,7 +7,7 @@
 
 use super::{Checker, describe};
 use crate::history::{Outcome, WriteId};
-use crate::judgement::{Exemption, Guarantee};
+use crate::judgement::{Exemption, Guarantee, Skip};
 use crate::observations::{Change, KeyHistory, KeyKind, Observations, Read, Reading, Write};
 use crate::verdict::seconds;
 use crate::violation::ViolationKind::{Lost, Other, Returned};
@@ -125,6 +125,7 @@ impl<'a> Lineage<'a> {
         for (index, write) in self.key.writes.iter().enumerate() {
             if write.is_repeated() {
                 checker.judgement.exempt(Exemption::RepeatedByClient, self.is_applied_twice[index].into());
+                checker.judgement.skip(Skip::Retried, (!self.is_applied_twice[index]).into());
                 continue;
             }
             checker.count(Guarantee::Once, 1);

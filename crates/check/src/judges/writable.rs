@@ -14,9 +14,16 @@ pub(super) fn check(checker: &mut Checker<'_>) {
         for (write, attempt) in
             key.writes.iter().flat_map(|write| write.attempts.iter().map(move |attempt| (write, attempt)))
         {
-            let Some(case) = Case::of_write(&timetables, write, attempt) else {
-                checker.count(Guarantee::Writable, (attempt.outcome == Outcome::Acked).into());
-                continue;
+            let case = match Case::of_write(&timetables, write, attempt) {
+                Ok(case) => case,
+                Err(_) if attempt.outcome == Outcome::Acked => {
+                    checker.count(Guarantee::Writable, 1);
+                    continue;
+                }
+                Err(reason) => {
+                    checker.judgement.skip(reason, 1);
+                    continue;
+                }
             };
             checker.count(Guarantee::Writable, 1);
             match case.excuse() {

@@ -138,6 +138,7 @@ mod tests {
     #[test]
     fn a_home_refuses_writes_while_too_many_values_wait_for_its_disk() {
         let mut node = TestNode::new();
+        node.startup.start_serving();
         let key = node.key([1, 2, 3]);
         let larger_than_the_limit = state(1, data(WAITING_VALUE_BYTES_MAX as usize + 1));
         let mut write = |op, siblings: &Siblings| {

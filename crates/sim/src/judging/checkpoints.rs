@@ -321,6 +321,9 @@ fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
         let ruling: Ruling = violations.ruling(whole.cases().saturating_sub(part.cases()), "");
         rest.guarantees.insert(*guarantee, ruling);
     }
+    for (reason, cases) in &whole.skipped {
+        rest.skip(*reason, cases.saturating_sub(part.skipped.get(reason).copied().unwrap_or(0)));
+    }
     for (exemption, uses) in &whole.exemptions {
         rest.exempt(*exemption, uses.saturating_sub(part.exemptions.get(exemption).copied().unwrap_or(0)));
     }

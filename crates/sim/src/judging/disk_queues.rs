@@ -117,6 +117,11 @@ impl DiskQueues {
         }
     }
 
+    /// Returns the end of the latest strain.
+    pub fn strained_until_ns(&self) -> Option<u64> {
+        self.strains.last().map(|strain| *strain.end())
+    }
+
     pub fn add_to(&self, now_ns: u64, internals: &mut Internals) {
         for (node, queue) in NodeIndex::all(self.disks.len()).zip(&self.disks) {
             let lasting = queue.waiting.front().filter(|(_, since_ns)| now_ns - since_ns >= self.long_ns);

@@ -43,6 +43,8 @@ pub enum KeyFact {
     NewCopy(NodeIndex),
     /// The node received the digest of a copy.
     Digest(NodeIndex),
+    /// A record exceeded the limits of the scenario's disks.
+    TooLarge,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -65,9 +65,9 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::internal::{DotsMessage, Event, Input, Message, Output, StorageCompletion, StorageOp};
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::membership::StoreMark;
+use cartwheel_core::membership::{MemberStatus, StoreMark};
 use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
-use cartwheel_core::ring::Partition;
+use cartwheel_core::ring::{Partition, RingVersion};
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::version::Policy;
 use cartwheel_core::{
@@ -77,6 +77,7 @@ pub(crate) use cluster_snapshot::{ClusterSnapshot, Rings};
 pub(crate) use copies::Payload;
 pub use dots::NodeStart;
 pub(crate) use findings::Findings;
+pub(crate) use quorum::requested_needs;
 
 use self::at_rest::RestOracle;
 use self::cancels::CancelOracle;
@@ -186,6 +187,8 @@ pub(crate) struct Oracle {
     local_reads: Lookup<(NodeId, Ticket), (u64, Key)>,
     /// Whether the current input is a peer's request, in which case reads are not for the node's own clients.
     is_serving_peer: bool,
+    /// The latest ring that all members have moved to, with its N.
+    settled_n: (RingVersion, u8),
     last_inspection_ns: u64,
     inspections: usize,
 }
@@ -197,13 +200,13 @@ impl Oracle {
         let ignores_owners = matches!(scenario.flaw, Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock));
         Self {
             findings: Findings::new(policy),
-            node_outages: NodeOutages::new(cluster.nodes + cluster.spares),
+            node_outages: NodeOutages::new(scenario),
             facts: Facts::new(scenario),
             dots: DotOracle::new(ignores_owners),
             growth: GrowthOracle::new(scenario),
             once_per_request: OncePerRequestOracle::new(scenario),
             retention: RetentionOracle::new(scenario),
-            deadlines: DeadlineOracle::new(scenario),
+            settled_n: (RingVersion::default(), cluster.n),
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
             data_types: DataTypeOracle::new(scenario),
             undo: UndoOracle::new(scenario),
@@ -213,6 +216,11 @@ impl Oracle {
             hints_suffice: HintsSufficeOracle::new(scenario),
             ..Self::default()
         }
+    }
+
+    /// Returns whether a fault has ever given `node` a reason to doubt its disk.
+    pub fn may_lack_data(&self, node: NodeId) -> bool {
+        self.known.losses.has_lost(node) || self.in_doubt.contains(&node)
     }
 
     pub fn reaped_tombstones(&self) -> &ReapedTombstones {
@@ -238,6 +246,7 @@ impl Oracle {
         self.quorums.on_crash(id);
         self.regular_reads.on_crash(id);
         self.overlap.on_crash(id);
+        self.handoff.hinted.retain(|(holder, ..), _| *holder != id);
         self.known.replica_requests.on_crash(id);
         self.contexts.on_crash(id);
         self.listing.on_crash(id);
@@ -323,6 +332,11 @@ impl Oracle {
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         if let Some(ring) = snapshot.ring(node.id()).filter(|_| self.is_cancelling) {
             self.cancels.on_cancel(ring.version());
+        }
+        if let Some(cluster) = snapshot.status(node.id()).map(|status| status.cluster())
+            && cluster.ring.phase().is_none()
+        {
+            self.settled_n = self.settled_n.max((cluster.ring.version(), cluster.homes_per_get()));
         }
         if !self.overlap.is_contested() {
             self.cancels.on_ring_changed(snapshot, node.id(), &mut self.findings);
@@ -413,7 +427,9 @@ impl Oracle {
                 }
             }
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
-            Input::Coverage(request) => self.listing.on_request(snapshot, node, request, &self.recovery),
+            Input::Coverage(request) => {
+                self.listing.on_request(snapshot, node, request, &self.recovery, &mut self.findings)
+            }
             Input::Admin(request) => {
                 self.operator_acts.on_request(snapshot, node, request);
                 self.facts.service.log.loads = None;
@@ -488,6 +504,11 @@ impl Oracle {
                     self.local_reads.insert((node, request.ticket), (snapshot.at_ns, key.clone()));
                 }
             }
+            Output::Event(Event::MemberChanged { node: member, status: MemberStatus::Left })
+                if *member == node =>
+            {
+                self.on_left(snapshot, node)
+            }
             Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
             Output::Event(Event::OldCopy { .. }) => self.on_old_copy(snapshot, node),
             Output::Event(Event::HintRefused { home, key }) => {
@@ -519,10 +540,7 @@ impl Oracle {
         self.recovery.on_partition_recovered(node, partition);
         self.check_recovered_partition(snapshot, node, partition);
         let own = snapshot.status(node).and_then(|status| status.cluster().members.get(&node));
-        if own.is_some_and(|own| own.lost.value)
-            && !self.known.losses.has_lost(node)
-            && !self.in_doubt.contains(&node)
-        {
+        if own.is_some_and(|own| own.lost.value) && !self.may_lack_data(node) {
             let facts = found(ViolationKind::NeedlessRecovery, node, snapshot.at_ns);
             self.findings.add(Promise::RingConverge, facts, || {
                 let at = seconds(snapshot.at_ns);
@@ -581,7 +599,9 @@ impl Oracle {
     fn on_client_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &ClientReply) {
         let call = (node, reply.call);
         let answer = reply.result.as_ref().ok();
-        if let (Some(put), Some(answer)) = (self.quorums.take_put(snapshot, node, reply.call), answer) {
+        if let (Some(put), Some(answer)) =
+            (self.quorums.take_put(snapshot, node, reply.call, &mut self.findings), answer)
+        {
             if !self.data_types.is_of_application && answer.by.len() >= put.needs.total {
                 quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
             }
@@ -647,6 +667,11 @@ impl Oracle {
         self.inspections += 1;
         self.findings.one_value.inspect(snapshot);
         self.facts.inspect(snapshot);
+        for node in NodeIndex::all(snapshot.processes.len()) {
+            if !self.may_lack_data(node.id()) {
+                self.node_outages.check_serving(snapshot, node, &mut self.findings);
+            }
+        }
         let is_recovering = |node| snapshot.status(node).is_some_and(|status| status.recovering() > 0);
         let serves = |node| snapshot.status(node).is_some_and(|status| status.serves());
         self.old_copies.inspect(is_recovering, serves, &mut self.findings);

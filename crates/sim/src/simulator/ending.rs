@@ -272,6 +272,7 @@ impl Simulator<'_> {
         judgement.violations.extend(violations);
         let findings = &self.oracle.findings;
         findings.exemptions.iter().for_each(|(exemption, uses)| judgement.exempt(*exemption, *uses));
+        findings.skipped.iter().for_each(|(reason, cases)| judgement.skip(*reason, *cases));
         let counts = self.meter.take_counts();
         let mut report = Report {
             judgement,

@@ -53,6 +53,12 @@ pub struct Network {
     reset: Probability,
     /// Whether random loss, duplication, reordering and queueing have ended permanently.
     is_healed: bool,
+    /// When an ideal link would have carried the values of all client requests so far.
+    ideal_free_ns: u64,
+    /// Until when that link was last congested.
+    strained_until_ns: Option<u64>,
+    /// How long a connection may take to work off a backlog after its cause has ended.
+    drain_ns: u64,
     pub outages: LinkOutages,
     /// The number of messages sent, including lost ones.
     pub sent: u64,
@@ -112,6 +118,9 @@ impl Network {
             delayed_until_ns: BTreeMap::new(),
             reset: Probability::default(),
             is_healed: false,
+            ideal_free_ns: 0,
+            drain_ns: 0,
+            strained_until_ns: None,
             outages: LinkOutages::default(),
             sent: 0,
             lost: 0,
@@ -126,6 +135,11 @@ impl Network {
         let mut network = Self::new(scenario.network.clone(), scenario.sites(), nodes, streams);
         // A request must tolerate messages that are late by a twentieth of its timeout.
         network.outages.late_ns = scenario.cluster.request_timeout.ns() / 20;
+        // The links of earlier releases cannot keep large messages from delaying small ones.
+        if keys.connection_version.is_some_and(|version| version < cartwheel_link::CHUNKS_VERSION) {
+            network.strained_until_ns = Some(u64::MAX);
+        }
+        network.drain_ns = 3 * scenario.cluster.request_timeout.ns();
         network.reset = keys.reset.unwrap_or_default();
         if keys.ordered == Some(true) {
             network.last_arrival_ns = vec![0; nodes * nodes];

@@ -226,6 +226,7 @@ impl<'a> Findings<'a> {
             "guarantees": self.campaign.judgement.guarantees,
             "service": self.campaign.judgement.service,
             "exemptions": self.campaign.judgement.exemptions,
+            "skipped": self.campaign.judgement.skipped,
             "missed_faults": self.totals.missed_faults,
             "linearizable": (cases > 0).then(|| serde_json::json!({ "cases": cases, "violations": violations })),
             "missing_pairs": self.totals.pairs.missing(),

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::RingVersion;
@@ -30,7 +30,7 @@ impl CancelOracle {
             let mut members = snapshot.statuses().flat_map(|status| status.cluster().members.values());
             members.any(|member| member.status == MemberStatus::Removed)
         };
-        if self.rings.is_empty() || has_removed() {
+        if self.rings.is_empty() || findings.skip_if(has_removed(), Skip::ClusterChanged) {
             return;
         }
         let in_use = snapshot.statuses().map(|status| status.cluster().ring.version()).collect();

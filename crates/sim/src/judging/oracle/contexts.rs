@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{ViolationKind, WriteId};
+use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::version::{Actor, Dot, Siblings, Value};
 use cartwheel_core::{Answer, Key};
@@ -104,7 +104,9 @@ impl ContextOracle {
         let Some(answer) = answer else { return };
         client_view::check(snapshot.at_ns, call.0, &key, answer, findings);
         // The context of a single-value bucket is meant to cover the versions it hides.
-        if findings.one_value.period(&key).is_some() || self.writes.get(&key).is_none() {
+        if self.writes.get(&key).is_none()
+            || findings.skip_if(findings.one_value.period(&key).is_some(), Skip::OneValue)
+        {
             return;
         }
         findings.count(Promise::ContextTruth, 1);

@@ -6,14 +6,13 @@
 
 use std::time::Duration;
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::time::Instant;
 
 use super::findings::found;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
-use crate::internal::Scenario;
 use crate::simulator::lookup::Lookup;
 
 /// How long a deadline is remembered after it has passed.
@@ -21,8 +20,8 @@ const REMEMBERED_NS: u64 = 60_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct DeadlineOracle {
-    /// `false` with connections, which extend a request's deadline while its bytes are moving.
-    has_fixed_deadlines: bool,
+    /// When a link last told each node that a large message was moving, which extends deadlines.
+    in_transit_ns: Lookup<NodeId, u64>,
     /// The latest deadline of any attempt that has reached the node.
     deadlines: Lookup<(NodeId, RequestId), Deadline>,
     forgotten_ns: u64,
@@ -32,11 +31,12 @@ pub struct DeadlineOracle {
 struct Deadline {
     on_node: Instant,
     true_ns: u64,
+    requested_ns: u64,
 }
 
 impl DeadlineOracle {
-    pub fn new(scenario: &Scenario) -> Self {
-        Self { has_fixed_deadlines: scenario.further.network.connections != Some(true), ..Self::default() }
+    pub fn on_in_transit(&mut self, at_ns: u64, node: NodeId) {
+        self.in_transit_ns.insert(node, at_ns);
     }
 
     /// Called when a client or peer asks `node` to complete a write within `time_left`.
@@ -47,14 +47,13 @@ impl DeadlineOracle {
         request: RequestId,
         time_left: Duration,
     ) {
-        if self.has_fixed_deadlines {
-            let deadline = Deadline {
-                on_node: snapshot.monotonic_time(node) + time_left,
-                true_ns: snapshot.at_ns.saturating_add(time_left.as_nanos() as u64),
-            };
-            let latest = self.deadlines.get_or_insert_with((node, request), Deadline::default);
-            *latest = deadline.max(*latest);
-        }
+        let deadline = Deadline {
+            requested_ns: snapshot.at_ns,
+            on_node: snapshot.monotonic_time(node) + time_left,
+            true_ns: snapshot.at_ns.saturating_add(time_left.as_nanos() as u64),
+        };
+        let latest = self.deadlines.get_or_insert_with((node, request), Deadline::default);
+        *latest = deadline.max(*latest);
     }
 
     /// Called when `node` starts the write on its store, or lets a peer start it within `time_given`.
@@ -70,7 +69,8 @@ impl DeadlineOracle {
         let Some(deadline) = self.deadlines.get(&(node, request)) else { return };
         findings.count(Promise::Deadline, 1);
         let late = (snapshot.monotonic_time(node) + time_given).since(deadline.on_node);
-        if !late.is_zero() {
+        let is_extended = || self.in_transit_ns.get(&node) >= Some(&deadline.requested_ns);
+        if !late.is_zero() && !findings.skip_if(is_extended(), Skip::SlowTransfer) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
             findings.add(Promise::Deadline, facts, || {
                 let at = seconds(snapshot.at_ns);
@@ -101,7 +101,7 @@ mod tests {
     fn a_write_may_begin_until_the_deadline_of_its_latest_attempt() {
         with_running_cluster(|snapshot| {
             let at = |ms: u64| ClusterSnapshot { at_ns: ms * 1_000_000, ..*snapshot };
-            let mut oracle = DeadlineOracle { has_fixed_deadlines: true, ..DeadlineOracle::default() };
+            let mut oracle = DeadlineOracle::default();
             oracle.on_request(&at(0), NodeId(1), RequestId(1), Duration::from_millis(900));
             oracle.on_request(&at(100), NodeId(1), RequestId(1), Duration::from_millis(10));
             let is_late = |ms, given_ms| {

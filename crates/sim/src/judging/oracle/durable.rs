@@ -42,10 +42,24 @@ impl Claim<'_> {
         let Self { node, key, state, since_ns } = *self;
         let state = &losses.without_spent(snapshot.truth, key, state);
         let is_held_by = |node| covers(snapshot.truth, snapshot.disk(node).durable(key), state);
-        is_held_by(node)
-            || losses.is_lost_since(since_ns, node, key)
+        if is_held_by(node) {
+            return true;
+        }
+        let is_lost = losses.is_lost_since(since_ns, node, key);
+        losses.excused.update(|count| count + u64::from(is_lost));
+        is_lost
             || (losses.is_dropped_since(since_ns, node, key)
                 && snapshot.homes(key).iter().any(|home| is_held_by(*home)))
+    }
+}
+
+/// Checks that an acknowledgement reports all synced commits. Otherwise their loss would go unnoticed.
+pub fn check_mark(snapshot: &ClusterSnapshot<'_>, node: NodeId, commits: u64, findings: &mut Findings) {
+    let synced = snapshot.disk(node).log.known_synced();
+    if commits < synced {
+        findings.add(Promise::DurableAck, found(ViolationKind::Other, node, snapshot.at_ns), || {
+            format!("{node} reported {commits} of its {synced} commits at {}", seconds(snapshot.at_ns))
+        });
     }
 }
 

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use cartwheel_check::{
-    Copies, Exemption, Explanations, History, LostWrite, Operation, Outcome, SupersededVersion, Verdict,
-    Violation, ViolationKind, WriteId, check_history, false_siblings, refused_but_done, resurrected,
+    Copies, Exemption, Explanations, History, LostWrite, Operation, Outcome, Skip, SupersededVersion,
+    Verdict, Violation, ViolationKind, WriteId, check_history, false_siblings, refused_but_done, resurrected,
 };
 use cartwheel_core::Key;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Actor;
@@ -64,8 +65,7 @@ impl Oracle {
     /// Called when `node` continues with a stale disk. What was reaped in the meantime may reappear from it,
     /// but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        let has_one_home = snapshot.statuses().any(|status| status.cluster().homes_per_get() == 1);
-        if has_one_home || self.known.losses.may_have_last_copy(node) {
+        if self.settled_n.1 == 1 || self.known.losses.may_have_last_copy(node) {
             self.excuse_reaped_writes(snapshot, node, |_, _| true);
             if self.outdated_disks.contains(&node) {
                 self.ledger.on_old_data_kept(snapshot, node, &mut self.findings);
@@ -86,8 +86,13 @@ impl Oracle {
         if self.outdated_disks.contains(&node) {
             self.node_outages.on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
         }
-        let is_single =
-            |key: &Key, _| snapshot.statuses().any(|status| status.effective_props_of_key(key).n == 1);
+        // Only an operator's `n_val` counts. A stale node may believe that N is still 1.
+        let is_single = |key: &Key, _| {
+            snapshot.statuses().map(|status| status.cluster()).any(|cluster| {
+                let own = cluster.props_of(&Bucket::of(key)).n_val;
+                own.or_else(|| cluster.props_of_type(key.bucket_type())?.n_val) == Some(1)
+            })
+        };
         self.excuse_reaped_writes(snapshot, node, is_single);
         let saved = snapshot.disk(node).cluster.as_ref();
         if let Some(first) = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..])) {
@@ -204,6 +209,7 @@ impl Oracle {
         for node in NodeIndex::all(snapshot.processes.len()) {
             self.check_trees(snapshot, node, "at the end");
         }
+        *self.findings.skipped.entry(Skip::DataLost).or_default() += self.known.losses.excused.take();
         self.count_cases(history);
         self.add_verdict(history, copies, verdict);
     }

@@ -4,7 +4,7 @@
 //! Such a write resurrects a deleted value only if it is very late, so the oracle does not wait for that to
 //! happen.
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, OpId};
 
@@ -60,7 +60,7 @@ impl FenceOracle {
         findings: &mut Findings,
     ) {
         if let Some((fence, agreed)) = self.barred_write
-            && !may_have_forgotten()
+            && !findings.skip_if(may_have_forgotten(), Skip::DataLost)
         {
             findings.add(Promise::DurableAck, found(ViolationKind::Other, node, at_ns).key(key), || {
                 let at = seconds(at_ns);

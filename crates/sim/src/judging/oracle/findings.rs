@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{Exemption, Ruling, Violation, ViolationKind};
+use cartwheel_check::{Exemption, Ruling, Skip, Violation, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Policy;
@@ -28,6 +28,7 @@ pub struct Findings {
     /// The details of each example in `violations`.
     pub facts: Vec<Violation>,
     pub exemptions: BTreeMap<Exemption, u64>,
+    pub skipped: BTreeMap<Skip, u64>,
     pub one_value: OneValueBuckets,
 }
 
@@ -65,6 +66,18 @@ impl Findings {
         } else {
             self.add(promise, facts.key(key), what);
         }
+    }
+
+    /// Counts a case as skipped if `reason` applies. Returns `applies`.
+    pub fn skip_if(&mut self, applies: bool, reason: Skip) -> bool {
+        if applies {
+            self.skip(reason);
+        }
+        applies
+    }
+
+    pub fn skip(&mut self, reason: Skip) {
+        *self.skipped.entry(reason).or_default() += 1;
     }
 
     pub fn exempt(&mut self, exemption: Exemption) {

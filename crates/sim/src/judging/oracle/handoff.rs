@@ -15,7 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Violation, ViolationKind, WriteId};
+use cartwheel_check::{Skip, Violation, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Siblings;
@@ -37,6 +37,8 @@ pub struct HandoffOracle {
     acked: BTreeMap<Key, (WriteId, WriteSet)>,
     /// The homes by ring version when a node last asked its store to drop a key, unless it was one of them.
     receivers: Lookup<(NodeId, Key), Vec<Vec<NodeId>>>,
+    /// The state for which the first node last stored a hint for the second.
+    pub hinted: Lookup<(NodeId, NodeId, Key), Siblings>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -138,8 +140,10 @@ impl HandoffOracle {
         let counts =
             |holder: NodeId| holder != removal.node && (!outdated_disks.contains(&holder) || serves(holder));
         for (holder, held) in snapshot.copies(removal.key).filter(|(holder, _)| counts(*holder)) {
-            let is_older =
-                |write: &WriteId| snapshot.truth.is_among(*write, &superseded) && !may_return(*write);
+            let is_older = |write: &WriteId| {
+                snapshot.truth.is_among(*write, &superseded)
+                    && !findings.skip_if(may_return(*write), Skip::MayReturn)
+            };
             if let Some(older) = snapshot.truth.of_siblings(held).find(is_older) {
                 let problem = format!("{holder} still holds {older}, which it superseded");
                 let facts = removal.facts(snapshot, &problem).write(older);

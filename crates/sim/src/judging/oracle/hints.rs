@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Digest;
@@ -124,7 +124,7 @@ impl HintOracle {
             let unchanged = before.get(&name).filter(|pending| pending.state == state).copied();
             let mut pending =
                 unchanged.unwrap_or(PendingHint { state, since_ns: now_ns, limit_ns, is_reported: false });
-            if deliverable_since.is_none() {
+            if findings.skip_if(deliverable_since.is_none(), Skip::Unreachable) {
                 pending.since_ns = now_ns;
             }
             pending.limit_ns = pending.limit_ns.max(limit_ns);

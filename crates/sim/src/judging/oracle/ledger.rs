@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{Exemption, Violation, ViolationKind};
+use cartwheel_check::{Exemption, Skip, Violation, ViolationKind};
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::import::Outcome;
@@ -254,7 +254,7 @@ impl LedgerOracle {
             let held = entries::of(&merged(members.map(|process| process.disk.read(key))));
             let present =
                 if findings.one_value.period(key).is_some() { claims.latest } else { claims.present };
-            let absent = if *is_pruned { 0 } else { claims.absent };
+            let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) { 0 } else { claims.absent };
             for (promise, cases, wrong, what) in [
                 (
                     Promise::DurableAck,

@@ -1,11 +1,11 @@
-//! The `LinksFlow` invariant. The checkers excuse a request whose messages were late or lost, so this oracle
-//! has to catch the delays and losses that a link causes itself:
+//! The `LinksFlow` invariant. The checkers excuse a request whose messages were late or lost under load, so
+//! this oracle has to catch the delays and losses that a link causes itself:
 //!
 //! - A small message is sent about as early as it would be if there were only small messages.
 //! - A queue drops no message for lack of space while it holds less than half its byte limit, not counting
 //!   its largest value.
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::internal::{Message, QueuedValues};
 use cartwheel_core::version::Siblings;
 use cartwheel_link::{Limits, Priority};
@@ -84,7 +84,7 @@ impl LinkOracle {
 
     /// Called when the write containing the message starts crossing the network at `leaves_ns`.
     pub fn on_written(&mut self, turn: Turn, leaves_ns: u64, findings: &mut Findings) {
-        if turn.queued_ns <= self.blocked_until_ns {
+        if findings.skip_if(turn.queued_ns <= self.blocked_until_ns, Skip::Unreachable) {
             // Later messages wait behind those that were held back.
             self.free_ns = self.free_ns.max(leaves_ns);
             return self.on_latency(leaves_ns - turn.queued_ns);

@@ -17,7 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::listing::{
@@ -64,6 +64,8 @@ struct ActiveListing {
     /// The keys that the listing must also contain if it asks all first homes. Their buckets may have gained
     /// homes, and their first homes have held them since the listing started.
     required_of_first_homes: BTreeSet<Key>,
+    /// Whether a home has refused a page, or the ring has changed, so that other homes may be asked.
+    is_replanned: bool,
     /// The keys that the listing may contain, because at least one disk has held them since it started.
     permitted: BTreeSet<Key>,
     /// The keys whose latest version was a tombstone on some disk. A single-value bucket need not list them.
@@ -110,9 +112,10 @@ impl ListingOracle {
         node: NodeId,
         ListingRequest { call, op }: &ListingRequest,
         recovery: &RecoveryOracle,
+        findings: &mut Findings,
     ) {
         match op {
-            ListingOp::Begin(_) if self.skips_next(snapshot.at_ns) => {}
+            ListingOp::Begin(_) if self.skips_next(snapshot.at_ns) => findings.skip(Skip::Sampled),
             ListingOp::Begin(listing) => {
                 let query = listing.query.clone();
                 let permitted = found_keys(snapshot, &query);
@@ -144,8 +147,9 @@ impl ListingOracle {
                     limit: listing.limit,
                     began_ns: snapshot.at_ns,
                     required,
-                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, holds),
+                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, holds, findings),
                     permitted,
+                    is_replanned: false,
                     returned: Vec::new(),
                 };
                 self.running.insert((node, *call), running);
@@ -195,8 +199,9 @@ impl ListingOracle {
             broken(None, "is not in order");
         }
         if let Some(terms) = terms {
-            let has_waited = snapshot.at_ns - running.began_ns >= self.patience_ns;
-            running.check(&terms, !has_waited, broken);
+            let asks_others = running.is_replanned || snapshot.at_ns - running.began_ns >= self.patience_ns;
+            running.check(&terms, !asks_others, broken);
+            findings.skip_if(asks_others && !running.required_of_first_homes.is_empty(), Skip::Unreachable);
             self.running.remove(&(node, reply.call));
         }
     }
@@ -252,7 +257,7 @@ impl ListingOracle {
     /// Called when a node refuses to send a listing page to `coordinator`, which then asks another home.
     pub fn on_refusal(&mut self, coordinator: NodeId) {
         let of_coordinator = self.running.iter_mut().filter(|((other, _), _)| *other == coordinator);
-        of_coordinator.for_each(|(_, running)| running.required_of_first_homes.clear());
+        of_coordinator.for_each(|(_, running)| running.is_replanned = true);
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
@@ -390,17 +395,23 @@ fn keys_of_first_homes(
     node: NodeId,
     keys: &BTreeSet<Key>,
     holds: impl Fn(&NodeId, &Key) -> bool,
+    findings: &mut Findings,
 ) -> BTreeSet<Key> {
-    let Some(status) = snapshot.status(node).filter(|status| status.recovering() == 0) else {
+    let Some(status) = snapshot.status(node) else {
         return BTreeSet::new();
     };
     let cluster = status.cluster();
     let suspected = status.suspected();
     let has_changed =
         |key: &Key| cluster.props.iter().any(|(bucket, register)| register.count > 1 && bucket.contains(key));
-    let is_asked = |home: &NodeId| !suspected.contains(home) && !cluster.is_gone(*home);
-    let is_held =
-        |key: &Key| snapshot.first_homes(key, 1).iter().all(|home| is_asked(home) && holds(home, key));
+    let is_avoided = |home: &NodeId| {
+        suspected.contains(home) || cluster.is_gone(*home) || (*home == node && status.recovering() > 0)
+    };
+    let mut is_held = |key: &Key| {
+        let homes = snapshot.first_homes(key, 1);
+        homes.iter().all(|home| holds(home, key))
+            && !findings.skip_if(homes.iter().any(is_avoided), Skip::Unreachable)
+    };
     keys.iter().filter(|key| has_changed(key) && is_held(key)).cloned().collect()
 }
 

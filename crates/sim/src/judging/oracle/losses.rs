@@ -1,6 +1,7 @@
 //! Records the copies that a fault destroyed or that a node was allowed to drop, so that oracles do not
 //! report them as bugs.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::Key;
@@ -23,6 +24,8 @@ pub struct Losses {
     /// The spent tombstones (expired, or with a retention timestamp) that writes replaced without reading
     /// them, and everything they superseded.
     pub spent: Lookup<Key, WriteSet>,
+    /// How often a loss has excused a node from holding a state.
+    pub excused: Cell<u64>,
 }
 
 impl Losses {

@@ -6,7 +6,7 @@
 //! Retried writes are not checked, because the last attempt may arrive long after the first, and then wins
 //! with its later timestamp.
 
-use cartwheel_check::{ViolationKind, WriteId};
+use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::version::{Policy, Siblings};
 
@@ -41,9 +41,10 @@ impl UndoOracle {
         let truth = snapshot.truth;
         let latest = after.visible(Policy::OneValue);
         let Some(shown) = latest.versions().first() else { return };
-        let Some(winner) = truth.of_version(shown).filter(|winner| !truth.is_write_repeated(*winner)) else {
+        let Some(winner) = truth.of_version(shown) else { return };
+        if findings.skip_if(truth.is_write_repeated(winner), Skip::Retried) {
             return;
-        };
+        }
         findings.count(Promise::NoUndo, 1);
         for write in writes {
             let knew = if truth.has_seen(write, winner) {

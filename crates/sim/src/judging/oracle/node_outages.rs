@@ -1,14 +1,19 @@
 //! Records when nodes were down, paused or starting.
 
-use cartwheel_check::{Outage, Part};
+use cartwheel_check::{Outage, Part, ViolationKind};
+use cartwheel_core::membership::MemberStatus;
 
-use super::ClusterSnapshot;
+use super::findings::found;
+use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::internal::{Fault, Scenario};
 use crate::node_index::NodeIndex;
 
 #[derive(Clone, Debug, Default)]
 pub struct NodeOutages {
     ended: Vec<Outage>,
     nodes: Vec<NodeState>,
+    /// Whether a fault may start a second process, which can keep the first from serving.
+    has_clones: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -19,9 +24,12 @@ struct NodeState {
 }
 
 impl NodeOutages {
-    pub fn new(nodes: u32) -> Self {
+    pub fn new(scenario: &Scenario) -> Self {
+        let nodes = scenario.cluster.nodes + scenario.cluster.spares;
+        let has_clones = scenario.nemesis.is_some_and(|nemesis| nemesis.copy_beside > 0)
+            || scenario.all_faults().any(|fault| matches!(fault, Fault::CopyBeside { .. }));
         let down = NodeState { down_since_ns: Some(0), ..NodeState::default() };
-        Self { ended: Vec::new(), nodes: vec![down; nodes as usize] }
+        Self { ended: Vec::new(), nodes: vec![down; nodes as usize], has_clones }
     }
 
     fn add(&mut self, node: NodeIndex, from_ns: Option<u64>, until_ns: u64, is_total: bool) {
@@ -61,6 +69,31 @@ impl NodeOutages {
             self.replace(at_ns, node, NodeState { starting_since_ns: Some(at_ns), ..NodeState::default() });
         } else if state.starting_since_ns.is_some() && serves() {
             self.replace(at_ns, node, NodeState::default());
+        }
+    }
+
+    /// Checks that a member with an intact disk serves soon after a restart. The checkers skip the requests
+    /// of a node that does not.
+    pub fn check_serving(&self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, findings: &mut Findings) {
+        let process = &snapshot.processes[node.position()];
+        let Some((status, up_ns)) = process.status().zip(process.up_since(snapshot.at_ns)) else { return };
+        // A first start waits for other nodes, however long they take.
+        let is_new = process.starts == 1 && self.nodes[node.position()].starting_since_ns.is_some();
+        if status.serves() || is_new || self.has_clones {
+            return;
+        }
+        let waited = snapshot.monotonic_time(node.id()).since(process.clock.read(up_ns).monotonic);
+        if waited > process.config.start_wait + process.config.gossip_interval
+            && status.cluster().members.get(&node.id()).is_some_and(|own| own.status == MemberStatus::Member)
+        {
+            findings.add(
+                Promise::RingConverge,
+                found(ViolationKind::Other, node.id(), snapshot.at_ns),
+                || {
+                    let [at, up] = [snapshot.at_ns, up_ns].map(seconds);
+                    format!("{node} does not serve at {at}, although it has run on an intact disk since {up}")
+                },
+            );
         }
     }
 

@@ -12,7 +12,7 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN};
 use cartwheel_core::version::{Dot, Siblings};
@@ -119,8 +119,7 @@ impl OncePerRequestOracle {
         let made = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
         let earlier = made.iter().find(|made| {
             (made.node, made.start) == (now.node, now.start)
-                && is_remembered(made)
-                && !is_forgotten(made.at_ns)
+                && !findings.skip_if(!is_remembered(made) || is_forgotten(made.at_ns), Skip::Retried)
         });
         let facts = |kind| found(kind, node.id(), at_ns).key(key);
         if let Some(&DotRecord { at_ns: before, dot: first, .. }) = earlier {

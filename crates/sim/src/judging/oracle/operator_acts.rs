@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Cluster, MemberStatus};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
@@ -79,7 +79,7 @@ impl OperatorActOracle {
             }
         }
         for (node, at_ns, saved) in &self.acknowledged {
-            if is_lost(*node) {
+            if findings.skip_if(is_lost(*node), Skip::DataLost) {
                 continue;
             }
             findings.count(Promise::RingConverge, 1);

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
 use cartwheel_core::version::{Digest, Dot, Policy, Siblings};
-use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum, ReadOptions};
+use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Needs, Quorum, ReadOptions};
 
 use super::durable::{Claim, covers, has_seen};
 use super::findings::found;
@@ -156,10 +156,13 @@ impl QuorumOracle {
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
         call: CallId,
+        findings: &mut Findings,
     ) -> Option<PendingPut> {
         self.waiting.remove(&(node, call));
         let mut put = self.puts.remove(&(node, call))?;
-        put.needs = put.needs.relaxed_for(snapshot.replicas(node, &put.key));
+        let n = snapshot.replicas(node, &put.key);
+        findings.skip_if(n != put.needs.n, Skip::ClusterChanged);
+        put.needs = put.needs.relaxed_for(n);
         Some(put)
     }
 
@@ -240,7 +243,9 @@ impl QuorumOracle {
     ) {
         let Some(mut get) = self.gets.remove(&(node, call)) else { return };
         let Some(answer) = answer else { return };
-        get.needs = get.needs.relaxed_for(snapshot.replicas_of_get(node, &get.key));
+        let n = snapshot.replicas_of_get(node, &get.key);
+        findings.skip_if(n != get.needs.n, Skip::ClusterChanged);
+        get.needs = get.needs.relaxed_for(n);
         let homes = snapshot.first_homes(&get.key, get.needs.n);
         findings.count(Promise::QuorumTruth, 1);
         let keeps_one_value = findings.one_value.period(&get.key).is_some();
@@ -268,17 +273,32 @@ impl QuorumOracle {
 
 /// Returns the quorum of `op`, and whether "not found" counts towards it.
 fn needs_of(op: &ClientOp, props: &EffectiveProps) -> (QuorumNeeds, bool) {
-    match op {
+    let or =
+        |asked: Option<Quorum>, default| asked.filter(|asked| *asked != Quorum::Default).or(Some(default));
+    let (mut needs, node_confirms, notfound_ok) = match op {
         ClientOp::Put { options, .. }
         | ClientOp::Update { options, .. }
         | ClientOp::Merge { options, .. } => {
-            (quorum_needs(props.n, options.w, props.w, options.pw.or(Some(props.pw)), options.sloppy), false)
+            let n = options.n.unwrap_or(props.n);
+            let with = |minimum| quorum_needs(n, options.w, props.w, minimum, options.sloppy);
+            let mut needs = with(or(options.pw, props.pw));
+            // DW is resolved like PW, but any node counts.
+            needs.total = needs.total.max(with(or(options.dw, props.dw)).homes);
+            (needs, options.node_confirms, false)
         }
-        &ClientOp::Get(ReadOptions { r, pr, sloppy, notfound_ok, .. }) => {
-            let needs = quorum_needs(props.n, r, props.r, pr.or(Some(props.pr)), sloppy);
-            (needs, notfound_ok.unwrap_or(props.notfound_ok))
+        &ClientOp::Get(ReadOptions { n, r, pr, sloppy, node_confirms, notfound_ok, .. }) => {
+            let needs = quorum_needs(n.unwrap_or(props.n), r, props.r, or(pr, props.pr), sloppy);
+            (needs, node_confirms, notfound_ok.unwrap_or(props.notfound_ok))
         }
-    }
+    };
+    needs.total = needs.total.max(node_confirms.unwrap_or(props.node_confirms.min(needs.n)).into());
+    (needs, notfound_ok)
+}
+
+/// Returns the quorum of `op` without asking the core, or `None` if it exceeds the number of homes.
+pub fn requested_needs(status: &cartwheel_core::Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {
+    let (QuorumNeeds { n, total, homes, sloppy }, _) = needs_of(op, &props_of(op, status, key));
+    (total.max(homes) <= n.into()).then_some(Needs { n, total: total as u8, homes: homes as u8, sloppy })
 }
 
 /// Returns what a request needs if the key has `n` homes. `default` applies if the request does not set a

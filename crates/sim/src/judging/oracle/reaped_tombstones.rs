@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{ViolationKind, WriteId};
+use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Siblings;
@@ -103,7 +103,10 @@ impl ReapedTombstones {
         }
         let truth = snapshot.truth;
         let mut writes = truth.of_siblings(incoming).chain(truth.of_siblings(after));
-        let returned = writes.find(|write| truth.is_among(*write, &known.superseded) && !may_return(*write));
+        let returned = writes.find(|write| {
+            truth.is_among(*write, &known.superseded)
+                && !findings.skip_if(may_return(*write), Skip::MayReturn)
+        });
         if let Some(write) = returned {
             let facts = found(ViolationKind::Returned, node, snapshot.at_ns).key(key).write(write);
             findings.add(Promise::NoResurrect, facts, || {

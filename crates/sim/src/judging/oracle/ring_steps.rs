@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::{Phase, Ring, RingVersion};
@@ -99,9 +99,9 @@ impl RingChange {
             let state = &Siblings::from_versions(
                 state.versions().iter().filter(|version| !is_forgotten(*version)).cloned().collect(),
             );
-            let is_still_there = !losses.is_lost_since(since_ns, *old, key)
+            let is_still_there = !findings.skip_if(losses.is_lost_since(since_ns, *old, key), Skip::DataLost)
                 && covers(snapshot.truth, snapshot.disk(*old).read(key), state);
-            if !is_still_there || is_gone(snapshot, *old) {
+            if !is_still_there || findings.skip_if(is_gone(snapshot, *old), Skip::ClusterChanged) {
                 continue;
             }
             findings.count(Promise::NewHomesWhole, 1);

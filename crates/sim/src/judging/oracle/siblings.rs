@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{ViolationKind, WriteId};
+use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::internal::{Change, first_lane};
 use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector};
@@ -109,8 +109,12 @@ impl SiblingOracle {
         for new in after.versions().iter().filter(is_new) {
             for other in after.versions().iter().filter(|other| other.dot != new.dot) {
                 for (old, newer) in [(new, other), (other, new)] {
-                    let pair = self.find_false_pair(snapshot.truth, old, newer);
-                    let Some((old_id, newer_id)) = pair.filter(|_| !is_applied_twice(old)) else { continue };
+                    let Some((old_id, newer_id)) = Self::find_false_pair(snapshot.truth, old, newer) else {
+                        continue;
+                    };
+                    if findings.skip_if(is_applied_twice(old) || self.may_return(old_id), Skip::MayReturn) {
+                        continue;
+                    }
                     let facts = found(ViolationKind::KeptBeside, node.id(), snapshot.at_ns)
                         .key(key)
                         .write(old_id)
@@ -129,9 +133,9 @@ let newer = newer.dot;
         }
     }
 
-    fn find_false_pair(&self, truth: &Truth, old: &Version, newer: &Version) -> Option<(WriteId, WriteId)> {
+    fn find_false_pair(truth: &Truth, old: &Version, newer: &Version) -> Option<(WriteId, WriteId)> {
         let pair = (truth.of_version(old)?, truth.of_version(newer)?);
-        (truth.has_seen(pair.1, pair.0) && !self.may_return(pair.0)).then_some(pair)
+        truth.has_seen(pair.1, pair.0).then_some(pair)
     }
 }
 

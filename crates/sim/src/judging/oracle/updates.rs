@@ -1,6 +1,6 @@
 //! Dispatches disk updates to the oracles.
 
-use cartwheel_check::{ViolationKind, WriteId};
+use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Change, Update};
@@ -108,6 +108,7 @@ impl Oracle {
         change: &Change,
     ) {
         self.note_stored(snapshot.at_ns, node, key, before, change);
+        self.follow_hints(snapshot, node, key, update, &change.siblings);
         if self.findings.one_value.period(key).is_some() {
             let incoming_writes =
                 incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
@@ -149,6 +150,55 @@ impl Oracle {
             is_excused,
             &mut self.findings,
         );
+    }
+
+    /// Checks that a node releases the hint of a changed record only if the home has what the hint stood for.
+    fn follow_hints(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &Key,
+        update: &Update,
+        state: &Siblings,
+    ) {
+        match update {
+            Update::Coordinate { owed: Some(home), .. }
+            | Update::Merge { owed: Some(home), .. }
+            | Update::Owe { home } => {
+                self.handoff.hinted.insert((node.id(), *home, key.clone()), state.clone());
+            }
+            Update::Redirect { home, to } => {
+                if let Some(hinted) = self.handoff.hinted.remove(&(node.id(), *home, key.clone()))
+                    && to.is_empty()
+                    && snapshot.homes_by_ring(key).iter().all(|homes| homes.contains(home))
+                {
+                    let removal = self.removal(snapshot, node, key, &hinted);
+                    HandoffOracle::on_hint_deleted(
+                        snapshot,
+                        &self.known.losses,
+                        removal,
+                        *home,
+                        &mut self.findings,
+                    );
+                }
+            }
+            Update::Settle { home, delivered, .. } if state.digest() == *delivered => {
+                self.handoff.hinted.remove(&(node.id(), *home, key.clone()));
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks the records that `node` takes along when it leaves, as if it had dropped them.
+    pub(super) fn on_left(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let disk = snapshot.disk(node);
+        for key in disk.keys().filter(|key| !self.ledger.owns(key)) {
+            if !self.findings.skip_if(self.may_lack_data(node), Skip::DataLost) {
+                let removal = Removal { node, key, state: disk.read(key), requested_ns: snapshot.at_ns };
+                let homes = snapshot.homes_by_ring(key);
+                HandoffOracle::on_handoff(snapshot, &self.known.losses, removal, &homes, &mut self.findings);
+            }
+        }
     }
 
     fn note_spent_tombstones(&mut self, truth: &Truth, key: &Key, before: &Siblings, after: &Siblings) {

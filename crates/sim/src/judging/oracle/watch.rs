@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel_core::ClientOp;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event, Input, Message, Output, StorageOp, Update};
+use cartwheel_core::internal::{Event, Input, LinkMessage, Message, Output, StorageOp, Update};
 use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReapMessage, ReplicaMessage};
 
 use super::codecs::Origin;
@@ -51,6 +51,7 @@ impl Oracle {
             Message::Replica(ReplicaMessage::Write { ref key, fence, .. }) => {
                 self.fences.on_write(to, key, fence);
             }
+            Message::Link(LinkMessage::InTransit { .. }) => self.deadlines.on_in_transit(snapshot.at_ns, to),
             Message::Reap(ReapMessage::Ask { op, fence, .. }) => self.fences.on_question(to, from, op, fence),
             Message::Membership(MembershipMessage::Greeting { mine, yours, .. }) if is_heard() => {
                 self.old_copies.on_greeting_received(snapshot.at_ns, from, to, mine, yours);
@@ -70,6 +71,9 @@ impl Oracle {
                         if !time_left.is_zero() =>
                     {
                         self.deadlines.on_begun(snapshot, node, *request, key, *time_left, findings);
+                    }
+                    Message::Replica(ReplicaMessage::Held { mark, .. }) => {
+                        super::durable::check_mark(snapshot, node, mark.commits, findings);
                     }
                     Message::Reap(ReapMessage::Agree { op, keys, .. }) => {
                         self.fences.on_agreement(node, *to, *op, keys);

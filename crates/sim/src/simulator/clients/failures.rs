@@ -2,13 +2,15 @@
 //! error itself only in their messages.
 
 use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome, Violation};
-use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::ring::RingEpoch;
+use cartwheel_core::version::{Siblings, Value};
 use cartwheel_core::{ClientError, ClientOp, ClientRequest, Key, Needs, ReadOptions, Status};
 
 use crate::judging::disk_queues::Access;
 use crate::judging::facts::KeyFact;
+use crate::judging::oracle::requested_needs;
 use crate::node_index::NodeIndex;
 use crate::simulator::Simulator;
 use crate::simulator::clients::calls::Call;
@@ -30,6 +32,11 @@ impl Simulator<'_> {
             for access in accesses {
                 self.oracle.facts.queues.on_demand(self.agenda.now(), NodeIndex::from_id(*home), *access);
             }
+        }
+        if self.nodes.links.is_some() {
+            let states = self.nodes.home_states(ring, &request.key);
+            let bytes = states.map(|(_, state)| bytes_to_transfer(request, state)).max();
+            self.network.note_demand(self.agenda.now(), bytes.unwrap_or(0));
         }
         if let Some(call) = self.calls.get_mut(request.call) {
             call.needs = Some(needs);
@@ -144,7 +151,10 @@ impl Simulator<'_> {
     }
 
     fn reached_limit(&self, call: &Call, request: &OutgoingRequest) -> Option<Exemption> {
-        if self.oracle.facts.too_large.get(&request.request) >= Some(&call.sent_ns) {
+        let facts = &self.oracle.facts;
+        if facts.too_large.get(&request.request) >= Some(&call.sent_ns)
+            || (!call.is_get && facts.has_happened(call.sent_ns, &call.key, KeyFact::TooLarge))
+        {
             return Some(Exemption::SizeLimit);
         }
         // A request occupies both the node that received it and its coordinator.
@@ -170,7 +180,11 @@ impl Simulator<'_> {
                 && !self.nodes[node].disk.is_damaged(key)
                 && !facts.has_happened(*sent_ns, key, KeyFact::NewCopy(node))
         };
-        let may_lack_key = |node| options.notfound_ok == Some(true) && !facts.was_recovering(*sent_ns, node);
+        let has_ring_changed = self.nodes.latest_ring().epoch() > RingEpoch::FIRST;
+        let recovers = |node| {
+            facts.was_recovering(*sent_ns, node) && (has_ring_changed || self.oracle.may_lack_data(node.id()))
+        };
+        let may_lack_key = |node| options.notfound_ok == Some(true) && !recovers(node);
         let is_home = |node: NodeIndex| failure.homes.iter().all(|homes| homes.contains(&node.number()));
         // Once it has received a digest, the node knows that "not found" would be wrong.
         let needs_copy = facts.has_happened(*sent_ns, key, KeyFact::Digest(call.node));
@@ -193,21 +207,25 @@ impl Simulator<'_> {
     }
 }
 
+/// Returns the size of the values that `request` must move to or from a home that holds `state`.
+fn bytes_to_transfer(request: &ClientRequest, state: &Siblings) -> u64 {
+    /// A generous size for the delta of a large data type.
+    const DELTA_BYTES: u64 = 4_096;
+    let written = match &request.op {
+        ClientOp::Put { value: Value::Data(data), .. } => data.len() as u64,
+        ClientOp::Update { op, .. } => op.value_bytes(),
+        _ => 0,
+    };
+    // Sending the base of a delta extends only the default timeout.
+    let needs_only_delta = request.timeout.is_none()
+        && state.versions().iter().all(|version| matches!(version.value, Value::DataType(_)));
+    written + state.value_bytes().min(if needs_only_delta { DELTA_BYTES } else { u64::MAX })
+}
+
 fn numbers(nodes: &[NodeId]) -> Vec<u32> {
     nodes.iter().map(|node| NodeIndex::from_id(*node).number()).collect()
 }
 
 fn needs_of(status: &Status<'_>, key: &Key, op: &ClientOp) -> Option<Needs> {
-    let props = status.effective_props_of_key(key);
-    match op {
-        ClientOp::Get(options) => Needs::of_read(
-            options,
-            &EffectiveProps { n: props.n.min(status.cluster().homes_per_get()), ..props },
-        )
-        .ok(),
-        ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => {
-            Needs::of_write(options, &props).ok()
-        }
-        ClientOp::Merge { .. } => None,
-    }
+    requested_needs(status, key, op).filter(|_| !matches!(op, ClientOp::Merge { .. }))
 }

@@ -28,6 +28,8 @@ pub struct LinkOutages {
     pub times: Peaks,
     /// When a message was last lost or late.
     pub last_disruption_ns: Option<u64>,
+    /// For each pair of nodes, until when something other than their own queues has held up their connections.
+    hindered_until_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
     ended: Vec<LinkOutage>,
     lasting: BTreeMap<(NodeIndex, NodeIndex), Vec<LinkOutage>>,
 }
@@ -68,6 +70,16 @@ impl LinkOutages {
     pub fn on_disruption(&mut self, link: (NodeIndex, NodeIndex), period: Range<u64>) {
         self.last_disruption_ns = self.last_disruption_ns.max(Some(period.end));
         self.ended.push(LinkOutage { link, fault: None, from_ns: period.start, until_ns: period.end });
+    }
+
+    /// Records that the messages sent between two nodes until `until_ns` may be late or lost.
+    pub fn hinder(&mut self, (from, to): (NodeIndex, NodeIndex), until_ns: u64) {
+        let known_ns = self.hindered_until_ns.entry((from.min(to), from.max(to))).or_default();
+        *known_ns = until_ns.max(*known_ns);
+    }
+
+    pub fn hindered_until_ns(&self, (from, to): (NodeIndex, NodeIndex)) -> Option<u64> {
+        self.hindered_until_ns.get(&(from.min(to), from.max(to))).copied()
     }
 
     pub fn forget_before(&mut self, at_ns: u64) {

@@ -16,6 +16,9 @@ pub const RETRANSMISSION_NS: u64 = 200_000_000;
 /// A kind number that no message uses.
 const SEGMENT_KIND: u8 = u8::MAX - 1;
 
+/// The bytes that a request sends over a link in addition to its values.
+const REQUEST_BYTES: u64 = 256;
+
 type Ends = (NodeIndex, NodeIndex);
 
 /// The fate of one write to a connection.
@@ -46,6 +49,9 @@ impl Network {
         let is_lost = draws.happens(self.spec.loss.chance());
         let is_late = draws.happens(self.spec.reordering.chance());
         let is_reset = draws.happens(self.reset.chance());
+        if latency_ns > self.on_time_ns(ends) {
+            self.outages.hinder(ends, now_ns + latency_ns);
+        }
         if self.is_healed {
             return Segment { queued_ns: 0, transmission_ns: 0, latency_ns, is_reset: false };
         }
@@ -62,6 +68,9 @@ impl Network {
         if is_faulty || late_by > self.outages.late_ns {
             let until_ns = self.delayed_until_ns.entry(ends).or_default();
             *until_ns = (*until_ns).max(now_ns + latency_ns + late_by);
+        }
+        if is_faulty || is_reset || latency_ns + late_by > self.on_time_ns(ends) {
+            self.outages.hinder(ends, now_ns + latency_ns + late_by);
         }
         let mut segment =
             Segment { queued_ns: 0, transmission_ns: 0, latency_ns: latency_ns + late_by, is_reset };
@@ -97,24 +106,77 @@ impl Network {
         (!self.disrupted.contains(&ends)).then(|| self.delayed_until_ns.get(&ends).copied().unwrap_or(0))
     }
 
-    /// Records that a message was in flight during `period`.
-    pub fn note_time_on_link(&mut self, ends: Ends, period: Range<u64>) {
+    /// Returns the longest time that a message may take without being late.
+    fn on_time_ns(&self, ends: Ends) -> u64 {
         let distance = self.sites.between_nodes(ends.0.position(), ends.1.position());
-        let usual_ns = self.spec.latency.usual_ns() + distance.map_or(0, Latency::usual_ns);
-        if period.end - period.start <= usual_ns + self.outages.late_ns {
-            self.outages.times.note(period.end, period.end - period.start);
-        } else {
-            self.outages.on_disruption(ends, period);
+        self.spec.latency.usual_ns() + distance.map_or(0, Latency::usual_ns) + self.outages.late_ns
+    }
+
+    /// Gives the ideal link the values of a client's request, once for a read and once for a write.
+    pub fn note_demand(&mut self, now_ns: u64, value_bytes: u64) {
+        let bytes = 2 * (value_bytes + REQUEST_BYTES);
+        let takes_ns = (bytes * 1_000_000_000).checked_div(self.spec.bandwidth_kib * 1_024).unwrap_or(0);
+        self.ideal_free_ns = self.ideal_free_ns.max(now_ns) + takes_ns;
+        if self.ideal_free_ns > now_ns + self.outages.late_ns {
+            self.strained_until_ns = self.strained_until_ns.max(Some(self.ideal_free_ns));
+        }
+    }
+
+    /// Records that a message was queued or in flight during `period`. Faults and the repairs that they cause
+    /// have lasted until `faults_ns`.
+    pub fn note_time_on_link(&mut self, ends: Ends, period: Range<u64>, faults_ns: Option<u64>) {
+        let took_ns = period.end - period.start;
+        let on_time_ns = self.on_time_ns(ends);
+        if took_ns <= on_time_ns || !self.excuse(ends, period.clone(), faults_ns) {
+            self.outages.times.note(period.end, took_ns.min(on_time_ns));
         }
     }
 
     /// Records that a message was lost at the end of `period`.
-    pub fn note_loss_on_link(&mut self, ends: Ends, period: Range<u64>) {
+    pub fn note_loss_on_link(&mut self, ends: Ends, period: Range<u64>, faults_ns: Option<u64>) {
         self.lost += 1;
-        self.outages.on_disruption(ends, period);
+        self.excuse(ends, period, faults_ns);
+    }
+
+    /// Counts a late or lost message as an outage, unless the link has only itself to blame. Returns whether it
+    /// counts.
+    fn excuse(&mut self, ends: Ends, period: Range<u64>, faults_ns: Option<u64>) -> bool {
+        let cause_ns = faults_ns.max(self.strained_until_ns).max(self.outages.hindered_until_ns(ends));
+        let drained_ns = cause_ns.map(|ns| ns.saturating_add(self.drain_ns));
+        let Some(drained_ns) = drained_ns.filter(|ns| *ns >= period.start) else { return false };
+        self.outages.on_disruption(ends, period.start..period.end.min(drained_ns));
+        true
     }
 
     pub(super) fn faults_of(&self, ends: Ends) -> &[LinkFault] {
         self.faults.get(&ends).map_or(&[], Vec::as_slice)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::internal::Scenario;
+    use crate::simulator::streams::Streams;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    #[test]
+    fn time_in_a_queue_is_an_outage_only_until_shortly_after_an_external_cause() {
+        let text = "name = 'links'\nabout = ''\nduration = '1s'\nsettle = '9s'
+            cluster = { nodes = 3, request_timeout = '1s' }
+            network = { connections = true, bandwidth_kib = 100 }
+            workload.registers = { keys = 1, clients = 1, rate = 1 }";
+        let ends = (NodeIndex::from_number(1), NodeIndex::from_number(2));
+        let outage_until = |value_bytes, faults_ns| {
+            let mut network = Network::of(&Scenario::parse("links", text).unwrap(), 3, Streams::new(1));
+            network.note_demand(10 * SECOND, value_bytes);
+            network.note_time_on_link(ends, 10 * SECOND..60 * SECOND, faults_ns);
+            network.outages.last_disruption_ns.map(|ns| ns / SECOND)
+        };
+        assert_eq!(outage_until(100, None), None);
+        assert_eq!(outage_until(100, Some(SECOND)), None);
+        assert_eq!(outage_until(100, Some(20 * SECOND)), Some(23));
+        assert_eq!(outage_until(100 << 10, None), Some(15));
     }
 }

@@ -164,7 +164,8 @@ impl Simulator<'_> {
     pub fn note_late_messages(&mut self) {
         for link in self.nodes.links.iter().flat_map(|links| links.by_ends.values()) {
             if let Some(sent_ns) = link.tracked().map(|tracked| tracked.sent_ns).min() {
-                self.network.note_time_on_link(link.ends, sent_ns..self.agenda.now());
+                let faults_ns = self.oracle.facts.queues.strained_until_ns();
+                self.network.note_time_on_link(link.ends, sent_ns..self.agenda.now(), faults_ns);
             }
             if let Some(period) = link.time_without_connection(self.agenda.now()) {
                 self.network.outages.on_disruption(link.ends, period);
@@ -247,6 +248,10 @@ impl Simulator<'_> {
         }
         if matches!(cause, DropCause::TooManyBytes | DropCause::TooManyMessages) {
             self.meter.count(Counter::QueueOverflows);
+            let keys = &self.scenario.further.network;
+            if keys.peer_queue_max.or(keys.peer_queue_bytes_max).is_some() {
+                self.network.outages.hinder(link.ends, self.agenda.now());
+            }
         }
         let tracked = link.queued.remove(&id).expect("a message is dropped once");
         if cause.is_loss() {
@@ -257,7 +262,8 @@ impl Simulator<'_> {
     }
 
     fn lose(&mut self, ends: Ends, tracked: &Tracked) {
-        self.network.note_loss_on_link(ends, tracked.sent_ns..self.agenda.now());
+        let faults_ns = self.oracle.facts.queues.strained_until_ns();
+        self.network.note_loss_on_link(ends, tracked.sent_ns..self.agenda.now(), faults_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, ends, None));
     }
 
@@ -294,6 +300,9 @@ impl Simulator<'_> {
                     let answered_ns =
                         (now_ns + 2 * (there + back)).max(self.nodes[to].downtime.paused_until_ns);
                     let limit_ns = (Instant(now_ns) + HANDSHAKE_TIMEOUT).0;
+                    if answered_ns > now_ns + self.network.outages.late_ns {
+                        self.network.outages.hinder(link.ends, answered_ns);
+                    }
                     (answered_ns.min(limit_ns), answered_ns <= limit_ns)
                 }
                 _ => ((Instant(now_ns) + CONNECT_TIMEOUT).0, false),
@@ -301,6 +310,7 @@ impl Simulator<'_> {
         }
         let Some((_, has_answer)) = link.attempt.take_if(|(at_ns, _)| *at_ns <= now_ns) else { return };
         if !has_answer || self.nodes[to].node.is_none() {
+            self.network.outages.hinder(link.ends, now_ns);
             link.failed_ns = Some(now_ns);
             return self.close_with(link, if has_answer { Sender::on_refused } else { Sender::on_failed });
         }
@@ -366,9 +376,12 @@ impl Simulator<'_> {
         let is_cut = self.network.is_cut(link.ends);
         self.network.set_disrupted(now_ns, link.ends, is_cut);
         if is_cut {
-            return link.oracle.on_obstacle(connection.forward.hold_back(now_ns));
+            let retry_ns = connection.forward.hold_back(now_ns);
+            self.network.outages.hinder(link.ends, retry_ns);
+            return link.oracle.on_obstacle(retry_ns);
         }
         if process.node.is_none() || process.starts != connection.start {
+            self.network.outages.hinder(link.ends, now_ns);
             return self.close(link);
         }
         connection.forward.take_arrived(now_ns, connection.receiver.buffer());
@@ -412,7 +425,8 @@ impl Simulator<'_> {
     ) {
         assert!(message == tracked.message, "a link has changed {:?} to {message:?}", tracked.message);
         let now_ns = self.agenda.now();
-        self.network.note_time_on_link((from, to), tracked.sent_ns..now_ns);
+        let faults_ns = self.oracle.facts.queues.strained_until_ns();
+        self.network.note_time_on_link((from, to), tracked.sent_ns..now_ns, faults_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, (from, to), Some(now_ns)));
         self.agenda.schedule(0, Event::Deliver { from, to, traffic: tracked.traffic, delta_bytes, message });
     }
@@ -423,7 +437,9 @@ impl Simulator<'_> {
         let Some(connection) = &mut link.connection else { return };
         if connection.backward.next_arrival_ns().is_some_and(|at| at <= now_ns) {
             if self.network.is_cut((to, from)) {
-                link.oracle.on_obstacle(connection.backward.hold_back(now_ns));
+                let retry_ns = connection.backward.hold_back(now_ns);
+                self.network.outages.hinder(link.ends, retry_ns);
+                link.oracle.on_obstacle(retry_ns);
             } else {
                 let mut bytes = BytesMut::new();
                 connection.backward.take_arrived(now_ns, &mut bytes);

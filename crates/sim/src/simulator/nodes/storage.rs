@@ -9,6 +9,7 @@ use cartwheel_core::time::WallTime;
 use super::device::{Job, latency_of, work};
 use super::disk_errors::ErrorRate;
 use crate::internal::{Counter, State};
+use crate::judging::facts::KeyFact;
 use crate::judging::limits::is_too_large;
 use crate::node_index::NodeIndex;
 use crate::scenario::Span;
@@ -92,9 +93,10 @@ impl Simulator<'_> {
             }
             op => self.nodes[node].disk.execute(ticket, op, fails),
         };
-        if let StorageCompletion::Applied { result: Err(_), .. }
-        | StorageCompletion::Read { result: Err(_), .. }
-        | StorageCompletion::Saved { result: Err(_), .. } = completion
+        if let StorageCompletion::Applied { result: Err(error), .. }
+        | StorageCompletion::Read { result: Err(error), .. }
+        | StorageCompletion::Saved { result: Err(error), .. } = completion
+            && (fails || error == StorageError::Corrupt)
         {
             self.oracle.facts.on_disk_fault(node, self.agenda.now(), self.agenda.now());
         }
@@ -137,6 +139,7 @@ impl Simulator<'_> {
         let result = disk.try_apply(ticket, key, update).inspect_err(|error| {
             if *error == StorageError::Failed {
                 self.meter.count(Counter::RecordsTooLarge);
+                self.oracle.facts.note(self.agenda.now(), key, KeyFact::TooLarge);
             }
         })?;
         if let Ok(change) = &result {

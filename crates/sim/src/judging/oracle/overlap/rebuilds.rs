@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use cartwheel_check::{Exemption, ViolationKind};
+use cartwheel_check::{Exemption, Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Partition;
@@ -51,13 +51,13 @@ impl Oracle {
     }
 
     fn check_fetched(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key, state: &Siblings) {
-        let Some(ring) = snapshot.ring(node).filter(|ring| ring.phase().is_none()) else { return };
+        let Some(ring) = snapshot.ring(node) else { return };
         let Some(acked) = self.overlap.acked.get_mut(key) else { return };
         let homes = ring.read_homes(ring.partition(key.token()), acked.n);
         let has_rival_rings = self.overlap.is_contested || acked.exempt.contains_key(&Exemption::RivalRings);
-        if has_rival_rings
-            || !homes.contains(&node)
+        if !homes.contains(&node)
             || acked.losses.get(&node).is_none_or(|count| *count == 0)
+            || self.findings.skip_if(has_rival_rings || ring.phase().is_some(), Skip::ClusterChanged)
         {
             return;
         }
