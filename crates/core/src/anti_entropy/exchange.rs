@@ -266,7 +266,7 @@ impl Exchanges {
             "a new home fetches before all members write to it"
         );
         let op = cx.next_op();
-        // A record that this node handed off before it became a home again would compare equal, and then vanish.
+        // A record that was handed off before this node became its home would compare equal, then vanish.
         let is_incomplete = cx
             .env
             .pending_storage

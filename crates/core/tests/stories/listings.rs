@@ -350,7 +350,7 @@ fn is_write_to<const NODE: u64>(_: u64, to: u64, message: &Message) -> bool {
 }
 
 #[test]
-fn no_listing_reads_from_a_home_that_is_owed_hints() {
+fn no_listing_relies_on_a_home_that_is_owed_hints() {
     for has_changed_props in [false, true] {
         let mut cluster = TestCluster::new(5);
         if has_changed_props {

@@ -65,7 +65,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::internal::{DotsMessage, Event, Input, Message, Output, StorageCompletion, StorageOp};
 use cartwheel_core::listing::ListingMessage;
-use cartwheel_core::membership::{MemberStatus, StoreMark};
+use cartwheel_core::membership::StoreMark;
 use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::ring::{Partition, RingVersion};
 use cartwheel_core::storage::Ticket;
@@ -503,11 +503,6 @@ impl Oracle {
                     self.ledger.on_read(node, key);
                     self.local_reads.insert((node, request.ticket), (snapshot.at_ns, key.clone()));
                 }
-            }
-            Output::Event(Event::MemberChanged { node: member, status: MemberStatus::Left })
-                if *member == node =>
-            {
-                self.on_left(snapshot, node)
             }
             Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
             Output::Event(Event::OldCopy { .. }) => self.on_old_copy(snapshot, node),

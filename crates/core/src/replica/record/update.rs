@@ -265,9 +265,8 @@ impl Update {
             }
         }
         let change = Change { siblings: record.siblings.clone(), dot, stamp, newly_owed: homes_added };
-        let updated = is_kept.then_some(record);
-        self.assert_keeps_hints(stored, updated.as_ref());
-        Ok((updated, change))
+        self.assert_keeps_hints(stored, is_kept.then_some(&record));
+        Ok((is_kept.then_some(record), change))
     }
 
     /// Asserts that this update has stored its hints, and has removed only what others are known to have.

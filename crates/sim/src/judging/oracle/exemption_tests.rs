@@ -173,6 +173,30 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
 }
 
 #[test]
+fn a_handoff_needs_all_homes_of_the_moment_when_it_was_requested() {
+    let violations = |holders| {
+        let mut fixture = Fixture::new();
+        let node = fixture.nodes[3];
+        let state = siblings(&[version(dot(1, 1), &[], 1)]);
+        (0..holders).for_each(|place| fixture.store(place, None));
+        fixture.at(20, |oracle, now| {
+            oracle.handoff.on_drop_requested(now, node, &key());
+            let homes = oracle.handoff.receivers(node, &key()).unwrap();
+            let removal = handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
+            handoff::HandoffOracle::on_handoff(
+                now,
+                &oracle.known.losses,
+                removal,
+                &homes,
+                &mut oracle.findings,
+            );
+        });
+        fixture.oracle.findings.violations(Promise::HandoffSafe).count
+    };
+    assert_eq!([violations(3), violations(2)], [0, 1]);
+}
+
+#[test]
 fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
     let violations = |is_repeated, written_at| {
         let mut fixture = Fixture::new();

@@ -260,6 +260,22 @@ impl ListingOracle {
         of_coordinator.for_each(|(_, running)| running.is_replanned = true);
     }
 
+    /// Called when `node` starts to suspect `peer`. A listing that still waits for reports will avoid it.
+    pub fn on_suspicion(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        peer: NodeId,
+        findings: &mut Findings,
+    ) {
+        for (_, running) in self.running.iter_mut().filter(|((coordinator, _), _)| *coordinator == node) {
+            let is_avoided = |key: &Key| snapshot.first_homes(key, 1).contains(&peer);
+            running
+                .required_of_first_homes
+                .retain(|key| !findings.skip_if(is_avoided(key), Skip::Unreachable));
+        }
+    }
+
     pub fn on_crash(&mut self, node: NodeId) {
         self.running.retain(|(other, _), _| *other != node);
     }
@@ -424,5 +440,41 @@ fn matches_query(query: &Query, key: &Key) -> bool {
         Query::Buckets { bucket_type } => key.bucket_type() == &bucket_type[..],
         Query::Keys { bucket, span } => bucket.contains(key) && span.contains(key.key()),
         Query::Index { bucket, .. } => bucket.contains(key),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::judging::oracle::test_history::{TestHistory, key};
+
+    #[test]
+    fn a_suspicion_excuses_only_the_keys_of_that_first_home_at_that_coordinator() {
+        let history = TestHistory::new(3);
+        let snapshot = history.snapshot(0);
+        let first = snapshot.first_homes(&key(), 1)[0];
+        let other = NodeId(first.0 % 3 + 1);
+        let listing = ActiveListing {
+            query: Query::Buckets { bucket_type: "default".into() },
+            after: None,
+            limit: None,
+            began_ns: 0,
+            required: BTreeSet::new(),
+            required_of_first_homes: [key()].into(),
+            is_replanned: false,
+            permitted: BTreeSet::new(),
+            hidden: BTreeSet::new(),
+            states: None,
+            returned: Vec::new(),
+        };
+        let call = (NodeId(9), CallId(1));
+        let mut oracle = ListingOracle { running: [(call, listing)].into(), ..ListingOracle::default() };
+        let mut is_required_after = |node, peer| {
+            oracle.on_suspicion(&snapshot, node, peer, &mut Findings::default());
+            oracle.running[&call].required_of_first_homes.contains(&key())
+        };
+        assert!(is_required_after(call.0, other));
+        assert!(is_required_after(other, first));
+        assert!(!is_required_after(call.0, first));
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cartwheel_core::ClientOp;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{Event, Input, LinkMessage, Message, Output, StorageOp, Update};
+use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReapMessage, ReplicaMessage};
 
 use super::codecs::Origin;
@@ -99,6 +100,14 @@ impl Oracle {
                 StorageOp::SaveCluster { cluster } => self.codecs.on_cluster(origin, cluster, findings),
                 _ => {}
             },
+            Output::Event(Event::MemberChanged { node: member, status: MemberStatus::Left })
+                if *member == node =>
+            {
+                self.on_left(snapshot, node);
+            }
+            Output::Event(Event::Suspected { node: peer }) => {
+                self.listing.on_suspicion(snapshot, node, *peer, findings);
+            }
             Output::Event(Event::OldCopy { .. } | Event::PartitionRecovered { .. }) => {
                 self.old_copies.on_noticed(node);
             }

@@ -138,8 +138,8 @@ impl Network {
         self.excuse(ends, period, faults_ns);
     }
 
-    /// Counts a late or lost message as an outage, unless the link has only itself to blame. Returns whether it
-    /// counts.
+    /// Counts a late or lost message as an outage, unless the link has only itself to blame. Returns whether
+    /// it counts.
     fn excuse(&mut self, ends: Ends, period: Range<u64>, faults_ns: Option<u64>) -> bool {
         let cause_ns = faults_ns.max(self.strained_until_ns).max(self.outages.hindered_until_ns(ends));
         let drained_ns = cause_ns.map(|ns| ns.saturating_add(self.drain_ns));
