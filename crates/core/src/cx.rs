@@ -1,6 +1,7 @@
 //! The state that all state machines of a node share, and the context in which they handle one input.
 
 mod planted_bugs;
+mod storage_rules;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -28,7 +29,7 @@ use crate::message::ReplicaMessage;
 use crate::node_config::NodeConfig;
 use crate::overload::RetryBudget;
 use crate::peer_requests::{PeerRequests, Requester};
-use crate::pending_storage::{PendingStorage, Waiter};
+use crate::pending_storage::{CopyStatus, PendingStorage, Waiter};
 use crate::replica::{HintTotals, RenewedHints, WriteBarrier};
 use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
 use crate::startup::Startup;
@@ -320,6 +321,11 @@ impl Cx<'_> {
         self.env.cluster.ring.is_home(self.me(), key.token(), self.n())
     }
 
+    pub fn copy_status(&self, key: &Key) -> CopyStatus {
+        let partition = self.env.cluster.ring.partition(key.token());
+        if self.env.recovering.contains(&partition) { CopyStatus::Recovering } else { CopyStatus::Intact }
+    }
+
     pub fn n(&self) -> u8 {
         self.env.cluster.homes_per_key()
     }
@@ -418,6 +424,7 @@ impl Cx<'_> {
 
     #[inline(always)]
     pub fn storage(&mut self, op: StorageOp, waiter: Waiter) {
+        self.assert_allowed(&op, &waiter);
         if self.env.pending_storage.busy_since().is_none() {
             self.env.pending_storage.record_progress(self.now.monotonic);
         }

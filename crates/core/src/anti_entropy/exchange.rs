@@ -261,7 +261,17 @@ impl Exchanges {
     }
 
     fn start(&mut self, cx: &mut Cx, (partition, peer, purpose): (Partition, NodeId, Purpose)) {
+        assert!(
+            purpose != Purpose::Receive || cx.env.cluster.all_have_seen(cx.env.cluster.ring.version()),
+            "a new home fetches before all members write to it"
+        );
         let op = cx.next_op();
+        // A record that was handed off before this node became its home would compare equal, then vanish.
+        let is_incomplete = cx
+            .env
+            .pending_storage
+            .keys_given_away()
+            .any(|key| cx.env.cluster.ring.partition(key.token()) == partition);
         let exchange = Exchange {
             timer: None,
             asked_at: cx.time(),
@@ -270,7 +280,7 @@ impl Exchanges {
             partition,
             purpose,
             open_question: None,
-            is_incomplete: false,
+            is_incomplete,
             has_awaited_sync: false,
             nodes_sent: Vec::new(),
             nodes_left: alloc::vec![TreeNode::ROOT],
@@ -525,6 +535,11 @@ impl Exchanges {
             && exchange.purpose != Purpose::Compare
             && !exchange.is_incomplete
         {
+            assert!(exchange.nodes_left.is_empty(), "a fetch skips a part of the tree");
+            assert!(exchange.leaves_left.is_empty(), "a fetch skips leaves that differ");
+            assert!(exchange.repairs.keys_left.is_empty(), "a fetch skips keys that differ");
+            assert!(exchange.repairs.reads.is_empty(), "a fetch ends before its records have arrived");
+            assert_eq!(exchange.repairs.merges_in_flight, 0, "a fetch ends before its records are durable");
             self.schedule.finish_fetch(cx, exchange.partition, exchange.peer, exchange.purpose);
         }
         self.schedule_next(cx);

@@ -4,7 +4,7 @@
 //!
 //! A listing asks one home of each key, so it may miss a key that only some homes held. There is one
 //! exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing
-//! must contain them if it could ask those homes, and no hints were waiting for them.
+//! must contain them if it could ask those homes.
 //! If a fault silently removed keys from a disk, the oracle
 //! stops requiring them. A home that is recovering a lost disk counts as holding what the other homes held at
 //! the time of the loss.
@@ -17,10 +17,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cartwheel_check::ViolationKind;
+use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::internal::{Event, Output};
 use cartwheel_core::listing::{
     Entry, Indexer, ListingOp, ListingReply, ListingRequest, Part, Query, index_entries,
 };
@@ -50,8 +49,6 @@ pub struct ListingOracle {
     /// The minimum time a listing's coordinator waits for a node before asking another one.
     patience_ns: u64,
     has_expiry: bool,
-    /// When a hint for each home was last removed.
-    hinted_ns: BTreeMap<NodeId, u64>,
     /// For each node that lost its disk, the keys that all other homes have held since. `None` if the
     /// scenario has no listings.
     to_recover: Option<BTreeMap<NodeId, BTreeSet<Key>>>,
@@ -68,6 +65,8 @@ struct ActiveListing {
     /// The keys that the listing must also contain if it asks all first homes. Their buckets may have gained
     /// homes, and their first homes have held them since the listing started.
     required_of_first_homes: BTreeSet<Key>,
+    /// Whether a home has refused a page, or the ring has changed, so that other homes may be asked.
+    is_replanned: bool,
     /// The keys that the listing may contain, because at least one disk has held them since it started.
     permitted: BTreeSet<Key>,
     /// The keys whose latest version was a tombstone on some disk. A single-value bucket need not list them.
@@ -102,19 +101,6 @@ impl ListingOracle {
         self.has_expiry = true;
     }
 
-    pub fn on_output(&mut self, at_ns: u64, output: &Output) {
-        if let Output::Event(Event::HintDelivered { home, .. } | Event::HintRedirected { home, .. }) = output
-        {
-            self.hinted_ns.insert(*home, at_ns);
-        }
-    }
-
-    /// Returns the homes for which a disk has hints, or had so recently that a coordinator may not know better.
-    fn hinted_homes(&self, at_ns: u64, stored: impl Iterator<Item = NodeId>) -> BTreeSet<NodeId> {
-        let recent = self.hinted_ns.iter().filter(|(_, ns)| at_ns <= **ns + 2 * self.patience_ns);
-        stored.chain(recent.map(|(home, _)| *home)).collect()
-    }
-
     fn skips_next(&mut self, at_ns: u64) -> bool {
         let begun = &mut self.begun[usize::from(at_ns >= self.faults_end_ns)];
         *begun += 1;
@@ -127,9 +113,10 @@ impl ListingOracle {
         node: NodeId,
         ListingRequest { call, op }: &ListingRequest,
         recovery: &RecoveryOracle,
+        findings: &mut Findings,
     ) {
         match op {
-            ListingOp::Begin(_) if self.skips_next(snapshot.at_ns) => {}
+            ListingOp::Begin(_) if self.skips_next(snapshot.at_ns) => findings.skip(Skip::Sampled),
             ListingOp::Begin(listing) => {
                 let query = listing.query.clone();
                 let permitted = found_keys(snapshot, &query);
@@ -153,8 +140,6 @@ impl ListingOracle {
                 };
                 let required = permitted.iter().filter(is_required).cloned().collect();
                 let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
-                let stored = snapshot.processes.iter().flat_map(|process| process.disk.hint_totals());
-                let hinted = self.hinted_homes(snapshot.at_ns, stored.map(|(home, _)| home));
                 let running = ActiveListing {
                     states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
                     hidden: permitted.iter().filter(is_ever_hidden).cloned().collect(),
@@ -163,10 +148,9 @@ impl ListingOracle {
                     limit: listing.limit,
                     began_ns: snapshot.at_ns,
                     required,
-                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, |home, key| {
-                        holds(home, key) && !hinted.contains(home)
-                    }),
+                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, holds, findings),
                     permitted,
+                    is_replanned: false,
                     returned: Vec::new(),
                 };
                 self.running.insert((node, *call), running);
@@ -216,8 +200,9 @@ impl ListingOracle {
             broken(None, "is not in order");
         }
         if let Some(terms) = terms {
-            let has_waited = snapshot.at_ns - running.began_ns >= self.patience_ns;
-            running.check(&terms, !has_waited, broken);
+            let asks_others = running.is_replanned || snapshot.at_ns - running.began_ns >= self.patience_ns;
+            running.check(&terms, !asks_others, broken);
+            findings.skip_if(asks_others && !running.required_of_first_homes.is_empty(), Skip::Unreachable);
             self.running.remove(&(node, reply.call));
         }
     }
@@ -273,7 +258,23 @@ impl ListingOracle {
     /// Called when a node refuses to send a listing page to `coordinator`, which then asks another home.
     pub fn on_refusal(&mut self, coordinator: NodeId) {
         let of_coordinator = self.running.iter_mut().filter(|((other, _), _)| *other == coordinator);
-        of_coordinator.for_each(|(_, running)| running.required_of_first_homes.clear());
+        of_coordinator.for_each(|(_, running)| running.is_replanned = true);
+    }
+
+    /// Called when `node` starts to suspect `peer`. A listing that still waits for reports will avoid it.
+    pub fn on_suspicion(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        peer: NodeId,
+        findings: &mut Findings,
+    ) {
+        for (_, running) in self.running.iter_mut().filter(|((coordinator, _), _)| *coordinator == node) {
+            let is_avoided = |key: &Key| snapshot.first_homes(key, 1).contains(&peer);
+            running
+                .required_of_first_homes
+                .retain(|key| !findings.skip_if(is_avoided(key), Skip::Unreachable));
+        }
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
@@ -411,17 +412,23 @@ fn keys_of_first_homes(
     node: NodeId,
     keys: &BTreeSet<Key>,
     holds: impl Fn(&NodeId, &Key) -> bool,
+    findings: &mut Findings,
 ) -> BTreeSet<Key> {
-    let Some(status) = snapshot.status(node).filter(|status| status.recovering() == 0) else {
+    let Some(status) = snapshot.status(node) else {
         return BTreeSet::new();
     };
     let cluster = status.cluster();
     let suspected = status.suspected();
     let has_changed =
         |key: &Key| cluster.props.iter().any(|(bucket, register)| register.count > 1 && bucket.contains(key));
-    let is_asked = |home: &NodeId| !suspected.contains(home) && !cluster.is_gone(*home);
-    let is_held =
-        |key: &Key| snapshot.first_homes(key, 1).iter().all(|home| is_asked(home) && holds(home, key));
+    let is_avoided = |home: &NodeId| {
+        suspected.contains(home) || cluster.is_gone(*home) || (*home == node && status.recovering() > 0)
+    };
+    let mut is_held = |key: &Key| {
+        let homes = snapshot.first_homes(key, 1);
+        homes.iter().all(|home| holds(home, key))
+            && !findings.skip_if(homes.iter().any(is_avoided), Skip::Unreachable)
+    };
     keys.iter().filter(|key| has_changed(key) && is_held(key)).cloned().collect()
 }
 
@@ -440,13 +447,35 @@ fn matches_query(query: &Query, key: &Key) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::judging::oracle::test_history::{TestHistory, key};
 
     #[test]
-    fn a_first_home_is_excused_only_while_it_has_hints_and_shortly_after() {
-        let mut oracle = ListingOracle { patience_ns: 10, ..ListingOracle::default() };
-        oracle.hinted_ns.insert(NodeId(1), 100);
-        let excused = |at_ns| Vec::from_iter(oracle.hinted_homes(at_ns, [NodeId(2)].into_iter()));
-        assert_eq!(excused(120), [NodeId(1), NodeId(2)]);
-        assert_eq!(excused(121), [NodeId(2)]);
+    fn a_suspicion_excuses_only_the_keys_of_that_first_home_at_that_coordinator() {
+        let history = TestHistory::new(3);
+        let snapshot = history.snapshot(0);
+        let first = snapshot.first_homes(&key(), 1)[0];
+        let other = NodeId(first.0 % 3 + 1);
+        let listing = ActiveListing {
+            query: Query::Buckets { bucket_type: "default".into() },
+            after: None,
+            limit: None,
+            began_ns: 0,
+            required: BTreeSet::new(),
+            required_of_first_homes: [key()].into(),
+            is_replanned: false,
+            permitted: BTreeSet::new(),
+            hidden: BTreeSet::new(),
+            states: None,
+            returned: Vec::new(),
+        };
+        let call = (NodeId(9), CallId(1));
+        let mut oracle = ListingOracle { running: [(call, listing)].into(), ..ListingOracle::default() };
+        let mut is_required_after = |node, peer| {
+            oracle.on_suspicion(&snapshot, node, peer, &mut Findings::default());
+            oracle.running[&call].required_of_first_homes.contains(&key())
+        };
+        assert!(is_required_after(call.0, other));
+        assert!(is_required_after(other, first));
+        assert!(!is_required_after(call.0, first));
     }
 }

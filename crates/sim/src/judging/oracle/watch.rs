@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use cartwheel_core::ClientOp;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::{Event, Input, Message, Output, StorageOp, Update};
+use cartwheel_core::internal::{Event, Input, LinkMessage, Message, Output, StorageOp, Update};
+use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReapMessage, ReplicaMessage};
 
 use super::codecs::Origin;
@@ -51,6 +52,7 @@ impl Oracle {
             Message::Replica(ReplicaMessage::Write { ref key, fence, .. }) => {
                 self.fences.on_write(to, key, fence);
             }
+            Message::Link(LinkMessage::InTransit { .. }) => self.deadlines.on_in_transit(snapshot.at_ns, to),
             Message::Reap(ReapMessage::Ask { op, fence, .. }) => self.fences.on_question(to, from, op, fence),
             Message::Membership(MembershipMessage::Greeting { mine, yours, .. }) if is_heard() => {
                 self.old_copies.on_greeting_received(snapshot.at_ns, from, to, mine, yours);
@@ -71,6 +73,9 @@ impl Oracle {
                     {
                         self.deadlines.on_begun(snapshot, node, *request, key, *time_left, findings);
                     }
+                    Message::Replica(ReplicaMessage::Held { mark, .. }) => {
+                        super::durable::check_mark(snapshot, node, mark.commits, findings);
+                    }
                     Message::Reap(ReapMessage::Agree { op, keys, .. }) => {
                         self.fences.on_agreement(node, *to, *op, keys);
                     }
@@ -89,9 +94,20 @@ impl Oracle {
                         || self.known.losses.has_lost(node) || self.in_doubt.contains(&node);
                     self.fences.on_merge(snapshot.at_ns, node, key, may_have_forgotten, findings);
                 }
+                StorageOp::Apply { key, update: Update::Drop { .. } } => {
+                    self.handoff.on_drop_requested(snapshot, node, key);
+                }
                 StorageOp::SaveCluster { cluster } => self.codecs.on_cluster(origin, cluster, findings),
                 _ => {}
             },
+            Output::Event(Event::MemberChanged { node: member, status: MemberStatus::Left })
+                if *member == node =>
+            {
+                self.on_left(snapshot, node);
+            }
+            Output::Event(Event::Suspected { node: peer }) => {
+                self.listing.on_suspicion(snapshot, node, *peer, findings);
+            }
             Output::Event(Event::OldCopy { .. } | Event::PartitionRecovered { .. }) => {
                 self.old_copies.on_noticed(node);
             }
