@@ -349,7 +349,7 @@ impl Import<'_> {
         let ListedKey { bucket_type, bucket, key, outcome, reason } = listed;
         let reason = reason.map(|why| format!(": {why}")).unwrap_or_default();
         self.bar.suspend(|| {
-            print_line(&format!("{outcome:<11}  {} {key}{reason}", bucket_name(&bucket_type, &bucket)))
+            print_line(&format!("{outcome:<11}  {} {key}{reason}", bucket_name(&bucket_type, &bucket)));
         });
     }
 }

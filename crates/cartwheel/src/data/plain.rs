@@ -74,7 +74,7 @@ impl Row {
             // Programs that read CSV change line ends, and stop at a NUL.
             match str::from_utf8(bytes) {
                 Ok(text) if format != Format::Csv || !text.contains(['\r', '\0']) => {
-                    cells.push(text.to_owned())
+                    cells.push(text.to_owned());
                 }
                 _ => {
                     cells.push(BASE64_STANDARD.encode(bytes));

@@ -428,7 +428,7 @@ impl Oracle {
             }
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
             Input::Coverage(request) => {
-                self.listing.on_request(snapshot, node, request, &self.recovery, &mut self.findings)
+                self.listing.on_request(snapshot, node, request, &self.recovery, &mut self.findings);
             }
             Input::Admin(request) => {
                 self.operator_acts.on_request(snapshot, node, request);

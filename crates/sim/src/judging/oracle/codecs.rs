@@ -107,7 +107,7 @@ pub fn check<T: Debug + PartialEq>(
     match decoded {
         Ok(decoded) if decoded == *original => return Some(decoded),
         Ok(decoded) => {
-            report(origin, what, &describe_difference(&readable(original), &readable(&decoded)), findings)
+            report(origin, what, &describe_difference(&readable(original), &readable(&decoded)), findings);
         }
         Err(error) => on_undecodable(origin, what, &error, findings),
     }

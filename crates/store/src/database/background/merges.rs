@@ -78,7 +78,7 @@ impl DatabaseState {
     fn compact_or_prune(&self, compacts: bool, has_warned: &mut bool) -> Result<(), EngineError> {
         let done = if compacts {
             self.compact().inspect(|()| {
-                self.tasks.change(|State { compactions, .. }| compactions.succeeded = compactions.begun)
+                self.tasks.change(|State { compactions, .. }| compactions.succeeded = compactions.begun);
             })
         } else if self.removals.has_grown() {
             self.prune_removals()

@@ -47,7 +47,7 @@ pub fn action(op: &Op, context: Option<&Context>) -> Action {
         Op::Set(op) => update.change_set(&[], op),
         Op::Map(op) => update.change_map(&[], op),
         Op::GSet(adds) | Op::Hll { adds, .. } => {
-            update.at(&[]).extend(adds.iter().map(text).map(Change::Grow))
+            update.at(&[]).extend(adds.iter().map(text).map(Change::Grow));
         }
     }
     let with_path = |(path, all): (Path, Vec<Change>)| all.into_iter().map(move |one| (path.clone(), one));
