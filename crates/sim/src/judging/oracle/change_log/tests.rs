@@ -14,6 +14,8 @@ struct Forger {
     writes: u64,
     now: WallTime,
     expiry: Expiry,
+    /// The ID that clients send. The store ignores it.
+    request: Option<RequestId>,
 }
 
 impl Forger {
@@ -37,6 +39,7 @@ impl Forger {
             .map_or_else(|| DataType::new(done.kind()), |merged| (*merged).clone());
         value.apply(&mutation(done), version.dot, version.request).unwrap();
         version.value = Value::DataType(value.into());
+        version.request = self.request.unwrap_or(version.request);
         self.record(WriteContent::Changed(mutation(asked).into()), &version);
         self.log.on_acknowledged(version.dot);
         self.state = Siblings::from_versions(vec![version]);
@@ -140,4 +143,15 @@ fn a_retry_that_the_counter_must_remember_counts_once() {
         "{}",
         forger.problems()
     );
+}
+
+#[test]
+fn different_updates_with_one_id_count_at_most_once_and_excuse_no_other() {
+    for (last, is_right) in [(100, true), (0, true), (200, false), (99, false)] {
+        let mut forger = Forger::after(&Op::Counter(1));
+        forger.request = Some(RequestId(7));
+        forger.change(&Op::Counter(10), &Op::Counter(10));
+        forger.change(&Op::Counter(100), &Op::Counter(last));
+        assert_eq!(forger.problems().is_empty(), is_right, "{last}: {}", forger.problems());
+    }
 }
