@@ -113,9 +113,11 @@ fn hints_do_not_slip_between_two_runs() {
     }
     cluster.nodes[3..].iter_mut().for_each(Node::kill);
     cluster.nodes[..3].iter_mut().for_each(Node::spawn);
-    cluster.nodes[..3].iter_mut().for_each(Node::wait_until_ready);
+    for node in &cluster.nodes[..3] {
+        wait_until("it serves", || get(node.http, "/ready").is_ok_and(|ready| ready.status == 200));
+    }
     let dir = path_in(&cluster, "monday");
-    run(&cluster.nodes[0], &["backup", "create", &dir], 1);
+    assert!(run(&cluster.nodes[0], &["backup", "create", &dir], 1).1.contains("missing n4, n5"));
     restart(&mut cluster, &[3, 4]);
     assert!(run(&cluster.nodes[0], &["backup", "create", &dir], 0).1.contains("copying all members again"));
     let file = path_in(&cluster, "all.jsonl");
