@@ -81,7 +81,7 @@ impl Inspector {
     }
 
     /// Checks that the store's files are still at their paths, which an idle store does not notice by itself.
-    /// Blocks on the disk. [`StoreHandle::displaced_path`] has the result.
+    /// Blocks on the disk. [`displaced_path`](crate::StoreHandle::displaced_path) has the result.
     pub fn check_in_place(&self) {
         if let Some(engine) = self.0.upgrade() {
             // Any other error is reported by the next sync.

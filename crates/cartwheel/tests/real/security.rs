@@ -165,7 +165,7 @@ fn operators_authenticate_with_a_password_and_grants_can_change_at_runtime() {
     let (done, why) = status(Some("oscar"), "bread");
     assert!(!done && why.contains("rejected the user or the password"), "{why}");
     let (done, why) = status(Some("alice"), "milk");
-    assert!(!done && why.contains("User 'alice' does not have 'cartwheel.admin'"), "{why}");
+    assert!(!done && why.contains("User 'alice' does not have 'cartwheel.monitor'"), "{why}");
 
     let file = node.dir().join("security.toml");
     let before = std::fs::read_to_string(&file).expect("written");
