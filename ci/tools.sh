@@ -8,7 +8,16 @@ tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
 PATH=$PATH:$tools/bin:$tools/conda/bin
 
 has() { command -v "$1" >/dev/null; }
-run() { echo "ci/tools.sh: $*"; "$@" >/dev/null; }
+
+# A package manager can wait forever for a stalled download. Its cache keeps what an attempt has fetched.
+run() {
+  for limit in 4m 4m 8m; do
+    echo "ci/tools.sh: $*"
+    timeout --verbose --foreground --kill-after 10 $limit "$@" >/dev/null && return
+  done
+  echo "ci/tools.sh: three attempts have failed; check the connection to the package registry"
+  return 1
+}
 
 # The oldest and newest supported Python versions, excluding the system's.
 other_pythons() {
@@ -27,14 +36,19 @@ missing_packages() {
 
 if [ "${1-}" = install ]; then
   read -r -d '' -a packages < <(missing_packages) || true
-  [ ${#packages[@]} = 0 ] || { run apt-get -qq update; run apt-get -qq install -y --no-install-recommends "${packages[@]}"; }
+  if [ ${#packages[@]} != 0 ]; then
+    run apt-get -qq update
+    run apt-get -qq install -y --no-install-recommends --download-only "${packages[@]}"
+    # dpkg must not be interrupted.
+    apt-get -qq install -y --no-install-recommends "${packages[@]}" >/dev/null
+  fi
   [ -x "$tools/bin/pip" ] || run python3 -m venv "$tools"
   run "$tools/bin/pip" install --quiet maturin mypy ruff h11 time-machine urllib3 -r python/requirements-test.txt
   for version in $(other_pythons); do
     [ -x "$tools/python$version/bin/pip" ] || run micromamba create -y -q -p "$tools/python$version" -c conda-forge "python=$version" pip
     run "$tools/python$version/bin/pip" install --quiet --root-user-action ignore h11 time-machine urllib3 pytest pytest-timeout fastapi httpx gevent
   done
-  run npm install --silent --no-package-lock --prefix ci
+  run npm install --loglevel warn --no-audit --no-fund --no-update-notifier --fetch-timeout 60000 --no-package-lock --prefix ci
   { has actionlint && has cargo-deny; } || run micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint cargo-deny
 fi
 
