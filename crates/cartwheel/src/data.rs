@@ -63,30 +63,35 @@ pub enum Command {
 
 pub fn run(command: Command) -> CommandResult {
     Ok(match command {
-        Command::Get(Connected { own, json, access }) => run_command(get::run(&access.client()?, &own, json)),
+        Command::Get(Connected { own, json, access }) => {
+            run_command(get::run(&access.client_with_failover()?, &own, json))
+        }
         Command::Put(Connected { own, json, access }) => {
-            run_command(write::put(&access.client()?, &own, own.value()?, json))
+            run_command(write::put(&access.client_with_failover()?, &own, own.value()?, json))
         }
         Command::Delete(Connected { own, json, access }) => {
-            run_command(write::delete(&access.client()?, &own, json))
+            run_command(write::delete(&access.client_with_failover()?, &own, json))
         }
         Command::Keys(Connected { own, json, access }) => {
-            run_command(bucket::keys(&access.client()?, own, json))
+            run_command(bucket::keys(&access.client_with_failover()?, own, json))
         }
         Command::Bucket(Connected { own, json, access }) => {
-            let client = access.client()?;
+            let client = access.client_with_failover()?;
             own.check_can_confirm()?;
             run_command(bucket::run(&client, own, json))
         }
         Command::Object(args) => replicas::run(&args)?,
         Command::Export(Connected { own, json, access }) => {
-            let client = own.from_backup.is_empty().then(|| access.client()).transpose()?;
+            let client = own.from_backup.is_empty().then(|| access.client_with_failover()).transpose()?;
             own.from_backup.iter().try_for_each(|dir| from_backup::check_paths(dir, &own.file))?;
             let file = export_file::Writer::create(&own.file, own.format)?;
             run_command(export::run(client.as_ref(), file, &own, json))
         }
-        Command::Import(Connected { own, json, access }) => {
-            run_command(import::run(&access.client()?, &own, input::Input::open(&own.file)?, json))
-        }
+        Command::Import(Connected { own, json, access }) => run_command(import::run(
+            &access.client_with_failover()?,
+            &own,
+            input::Input::open(&own.file)?,
+            json,
+        )),
     })
 }

@@ -16,8 +16,8 @@ pub const NODE_DEFAULT: &str = "http://127.0.0.1:8098";
 #[derive(clap::Args)]
 #[group(id = "access")]
 pub struct Args {
-    /// Node to send the command to; any node in the cluster will do. Of several (repeated or
-    /// comma-separated), the first that is ready is used.
+    /// Node to send the command to. Unless the command is about that node, any member will do, and of several
+    /// (repeated or comma-separated) the first that is ready is used.
     #[arg(
         long,
         global = true,
@@ -67,6 +67,11 @@ impl Args {
         let password = std::env::var("CARTWHEEL_PASSWORD").unwrap_or_default();
         node.credentials = Some(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))));
         Ok(node)
+    }
+
+    /// Returns a client for requests that any node can serve, which moves on if its node stops.
+    pub fn client_with_failover(&self) -> Result<Client, String> {
+        Ok(self.client()?.with_failover(&self.node))
     }
 
     /// Returns a client that sends no password, for public endpoints. Blocks to probe the nodes if there are

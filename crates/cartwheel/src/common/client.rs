@@ -51,6 +51,8 @@ pub struct Client {
     /// Whether the address came from the cluster rather than from the user.
     is_discovered: bool,
     retries_while_opening: bool,
+    /// The nodes to try if this one does not serve a request.
+    alternates: Vec<Self>,
 }
 
 /// The error for a request that received no complete response.
@@ -77,7 +79,7 @@ pub fn run_command(command: impl Future<Output = Result<ExitCode, String>>) -> E
 }
 
 /// Returns the first of `nodes` that is ready, or else the first that responds, or else the last, whose error
-/// the command will report. Only probes move from node to node, so no write can be applied twice.
+/// the command will report.
 pub async fn choose(nodes: &[Client]) -> &Client {
     let mut chosen = None;
     let mut failures = Vec::new();
@@ -134,6 +136,7 @@ impl FromStr for Client {
             credentials: None,
             response_timeout: RESPONSE_TIMEOUT,
             is_discovered: false,
+            alternates: Vec::new(),
             retries_while_opening: false,
         })
     }
@@ -146,9 +149,19 @@ impl Client {
         Ok(Self {
             authority: other_node.authority,
             is_discovered: true,
+            alternates: Vec::new(),
             retries_while_opening: false,
             ..self.clone()
         })
+    }
+
+    /// Returns a client that passes a request on to the other `nodes`, unless that could apply a write twice.
+    pub fn with_failover(self, nodes: &[Self]) -> Self {
+        let others = nodes.iter().filter(|node| node.authority != self.authority);
+        let alternates = others
+            .map(|node| Self { authority: node.authority.clone(), uses_tls: node.uses_tls, ..self.clone() })
+            .collect();
+        Self { alternates, ..self }
     }
 
     /// Returns a client that retries while the node is opening its store, as it does after detecting damage.
@@ -239,7 +252,18 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Response<Bytes>, NoResponse> {
-        self.send_on(&mut self.open().await?, method, path, headers, body).await
+        let send_to = async |node: &Self| {
+            let node = Self { response_timeout: self.response_timeout, ..node.clone() };
+            node.send_on(&mut node.open().await?, method.clone(), path, headers, body.clone()).await
+        };
+        let mut result = send_to(self).await;
+        for node in &self.alternates {
+            if !may_fail_over(&method, &result) {
+                break;
+            }
+            result = send_to(node).await;
+        }
+        result
     }
 
     /// Requests a page of a download over a `kept` connection, which is replaced if the node has closed it.
@@ -389,6 +413,19 @@ impl Client {
     }
 }
 
+/// Returns whether a node was out of service, and another one can safely get the same request.
+fn may_fail_over(method: &Method, result: &Result<Response<Bytes>, NoResponse>) -> bool {
+    match result {
+        Err(failure) => !failure.is_sent || method.is_safe(),
+        Ok(response) if response.status().is_server_error() => match ErrorCode::of_response(response) {
+            ErrorCode::Starting | ErrorCode::NotServing | ErrorCode::StorageFailed => true,
+            ErrorCode::Stopping => method.is_safe(),
+            _ => false,
+        },
+        Ok(_) => false,
+    }
+}
+
 fn has_no_store(response: &Response<Bytes>) -> bool {
     !response.status().is_success()
         && matches!(ErrorCode::of_response(response), ErrorCode::Starting | ErrorCode::StorageFailed)
@@ -438,5 +475,37 @@ mod tests {
         for text in ["", "http://", "n1", "ftp://127.0.0.1:8098", "http://127.0.0.1:8098/cluster"] {
             assert!(text.parse::<Client>().is_err(), "{text:?}");
         }
+    }
+
+    #[test]
+    fn a_request_moves_to_the_next_node_unless_it_may_have_written() {
+        use std::io::Read;
+        use std::net::TcpListener;
+
+        let node = |response: &'static str| -> Client {
+            let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+            let address = listener.local_addr().expect("an address");
+            std::thread::spawn(move || {
+                for mut stream in listener.incoming().flatten() {
+                    _ = stream.read(&mut [0; 1_024]);
+                    _ = stream.write_all(response.as_bytes());
+                }
+            });
+            address.to_string().parse().expect("an address")
+        };
+        let serving = [node("HTTP/1.1 204 No Content\r\n\r\n")];
+        let dying = node("").with_failover(&serving);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+        // A socket that is bound but does not listen refuses connections.
+        let closed = tokio::net::TcpSocket::new_v4().expect("a socket");
+        closed.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+        let stopped: Client =
+            closed.local_addr().expect("an address").to_string().parse().expect("an address");
+        let send =
+            |client: &Client, method| runtime.block_on(client.send_with(method, "/", &[], Bytes::new()));
+
+        assert!(send(&stopped.with_failover(&serving), Method::PUT).is_ok());
+        assert!(send(&dying, Method::GET).is_ok());
+        assert!(send(&dying, Method::PUT).is_err_and(|failure| failure.is_sent));
     }
 }

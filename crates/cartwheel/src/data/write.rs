@@ -117,7 +117,8 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     args.target.warn_of_new_lookalike(client, target).await;
     let mut vclock = vclock.clone();
     let mut replaced = None;
-    let mut datatype = datatype_of_bucket(client, target).await?;
+    let mut datatype =
+        datatype_of_bucket(client, target).await.map_err(|why| format!("{why}; nothing was written"))?;
     if vclock.is_none() && !args.blind {
         let found =
             target.read(client, "?fill=never").await.map_err(|why| format!("{why}; nothing was written"))?;

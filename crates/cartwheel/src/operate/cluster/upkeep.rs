@@ -53,7 +53,8 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode, String> {
             HumanBytes(now.free_bytes)
         ));
     }
-    let [before, after] = [before, now].map(|disk| HumanBytes(disk.store_bytes));
+    // The files also include replaced tables that a reader still holds, and the output of the next merge.
+    let [before, after] = [before, now].map(|disk| HumanBytes(disk.data_bytes.unwrap_or(disk.store_bytes)));
     print_result(json, &now, |_| format!("compacted the store of {node} from {before} to {after}"))
 }
 
