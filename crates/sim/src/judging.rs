@@ -72,6 +72,8 @@ impl Evidence<'_> {
         self.meter.set_counts(self.clients.counts().clone());
         let ring = self.nodes.latest_ring();
         let snapshot = self.nodes.snapshot(self.agenda, self.clients.truth(), self.network);
+        let shared = self.oracle.ledger.shared_states(&snapshot);
+        self.oracle.check_change_logs(shared.iter(), &self.faults.undone_periods());
         self.oracle.finish(&snapshot, &ring, &history, &copies, &verdict);
         verdict
     }
@@ -261,7 +263,11 @@ pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Viola
     let findings = &oracle.findings;
     let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     let applies = |promise: &&Promise| match promise {
-        Promise::Merged => has_data_types || oracle.data_types.is_of_application,
+        Promise::Merged => {
+            has_data_types
+                || scenario.further.workload.ledger_writers > Some(0)
+                || oracle.data_types.is_of_application
+        }
         Promise::ContextTruth | Promise::HintsSuffice => !has_data_types,
         Promise::NoUndo => !findings.one_value.is_empty(),
         Promise::Expires => scenario.expiry.is_some() || oracle.data_types.is_of_application,

@@ -600,9 +600,7 @@ impl Oracle {
             if !self.data_types.is_of_application && answer.by.len() >= put.needs.total {
                 quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
             }
-            if let Some((log, dot)) = self.change_logs.get_mut(&put.key).zip(answer.dot) {
-                log.on_acknowledged(dot);
-            }
+            self.log_acknowledgement(&put.key, answer);
             self.on_put_acknowledged(snapshot, node, put, answer);
         }
         // Only an application can request a specific number of homes.

@@ -42,6 +42,10 @@ pub struct AppVisit {
     /// The seed for the visit's random numbers.
     #[serde(default)]
     pub seed: u32,
+    /// How long the client pauses in the middle of this visit.
+    pub pause: Option<Span>,
+    /// The response after which it pauses, counting from 1, which is the default.
+    pub pause_after: Option<u32>,
 }
 
 impl Scenario {

@@ -88,7 +88,7 @@ impl Scenario {
     }
 
     /// Applies `cluster.defaults` to the scenario that was parsed from `text`.
-    pub(super) fn with_defaults(mut self, text: &str) -> Self {
+    pub(crate) fn with_defaults(mut self, text: &str) -> Self {
         if self.has_real_defaults() {
             self.adopt_real(text, |_| true);
             self.further.cluster.founding_wait.get_or_insert(span(real_node().founding_wait));

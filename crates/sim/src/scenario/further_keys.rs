@@ -73,6 +73,8 @@ pub struct FurtherWorkloadKeys {
     /// Enables the ledger: extra keys, next to the workload, that get requests of every kind, including
     /// exports and imports. The value is the mean pause between two tasks on one key. 0 disables the ledger.
     pub ledger_every: Option<Span>,
+    /// The number of clients that concurrently update and delete each of three more data types in the ledger.
+    pub ledger_writers: Option<u32>,
     /// Which node gets the first attempt of a request. Defaults to any node in the client's zone.
     pub routing: Option<Routing>,
     /// The maximum wait before the first retry. It doubles with each subsequent retry.
@@ -196,6 +198,7 @@ impl FurtherKeys {
         ("cluster", "defaults"),
         ("workload", "conditional_every"),
         ("workload", "ledger_every"),
+        ("workload", "ledger_writers"),
         ("workload", "routing"),
         ("workload", "backoff"),
         ("workload", "backoff_max"),

@@ -21,6 +21,9 @@ pub enum Routing {
     Sticky,
     /// A home (primary replica) of the key, as for a ring-aware client.
     Ring,
+    /// A random node. As with Cartwheel's own clients, a write that may have been applied is retried on the same
+    /// node, which recognizes it.
+    Client,
 }
 
 /// An entry of `workload.rate_changes`.
@@ -106,6 +109,11 @@ impl Scenario {
             self.further.workload;
         let wrong = |key: &str, message: String| Err((format!("workload.{key}"), message));
         let kind = &self.workload.kind;
+        if let Some(writers) = self.further.workload.ledger_writers
+            && (writers > 16 || self.further.workload.ledger_every.is_none_or(Span::is_zero))
+        {
+            return wrong("ledger_writers", format!("{writers}; allowed: 0 to 16, with `ledger_every`"));
+        }
         if value_bytes.is_some() && matches!(kind, KindSpec::DataTypes { of: TypeSpec::Counter, .. }) {
             return wrong(
                 "value_bytes",

@@ -43,7 +43,8 @@ impl ScenarioError {
         Self { file: file.to_string(), line: find_line(text, &key), key, message }
     }
 
-    pub(crate) fn without_line(self) -> Self {
+    #[doc(hidden)]
+    pub fn without_line(self) -> Self {
         Self { line: None, ..self }
     }
 

@@ -25,6 +25,7 @@ mod resurrections;
 mod service;
 mod shapes;
 mod shared_stream;
+mod shipped;
 mod small_limits;
 mod upheaval;
 mod variation;
@@ -45,8 +46,8 @@ pub fn scenario(seed: u64) -> Scenario {
     with_long_or_large_key(seed, draw(seed, None))
 }
 
-/// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no deletes and no
-/// single-value buckets.
+/// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no single-value buckets,
+/// and only its ledger deletes.
 pub fn data_types(seed: u64) -> Scenario {
     let mut scenario = with_long_or_large_key(seed, draw(seed, Some(DATA_TYPES[(seed % 3) as usize])));
     scenario.name = "data-types-swarm".into();
@@ -87,6 +88,7 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     reaping::draw_many_deletes(&mut streams.of_swarm_subject(17), &mut scenario);
     small_limits::draw_limits(&mut streams.of_swarm_subject(20), &mut scenario);
     damage::draw_journals(&mut streams.of_swarm_subject(24), &mut scenario);
+    old_copies::draw_past(&mut streams.of_swarm_subject(26), &mut scenario);
     coincidences::draw(&mut streams.of_swarm_subject(25), &mut scenario);
     scenario
 }
@@ -96,6 +98,7 @@ fn with_long_or_large_key(seed: u64, mut scenario: Scenario) -> Scenario {
     small_limits::draw_hot_key(&mut streams.of_swarm_subject(21), &mut scenario);
     small_limits::draw_large_values(&mut streams.of_swarm_subject(22), &mut scenario);
     connections::draw(&mut streams.of_swarm_subject(23), &mut scenario);
+    shipped::draw(&mut streams.of_swarm_subject(27), &mut scenario);
     scenario
 }
 

@@ -4,6 +4,8 @@
 //!
 //! An import brings back old dots, which the workload's ground truth cannot express. Each key therefore has a
 //! single owner that runs one task at a time, and `oracle/ledger.rs` checks only the entries.
+//!
+//! *Shared* keys have several owners and no imports, so the specification can judge them.
 
 pub(crate) mod entries;
 
@@ -45,6 +47,7 @@ pub(crate) struct Ledger {
 struct Owner {
     key: Key,
     kind: Option<Kind>,
+    is_shared: bool,
     stream: Stream,
     entries: u8,
     export: Option<Siblings>,
@@ -82,7 +85,10 @@ enum Task {
 
 impl Ledger {
     pub fn new(scenario: &Scenario, streams: Streams) -> Self {
+        let shared = entries::shared_keys(scenario);
+        let writers = scenario.further.workload.ledger_writers.unwrap_or(0);
         let owner = |((key, kind), client)| Owner {
+            is_shared: shared.iter().any(|(other, _)| *other == key),
             key,
             kind,
             stream: streams.stream(Component::Client { client }),
@@ -94,7 +100,8 @@ impl Ledger {
             sent: None,
             response: None,
         };
-        let owners = entries::keys(scenario).into_iter().zip(FIRST_CLIENT..).map(owner).collect();
+        let keys = entries::keys(scenario).into_iter().chain((0..writers).flat_map(|_| shared.clone()));
+        let owners = keys.zip(FIRST_CLIENT..).map(owner).collect();
         Self { owners, every_ns: scenario.further.workload.ledger_every.map_or(0, Span::ns), listing: None }
     }
 
@@ -147,6 +154,7 @@ impl Simulator<'_> {
                 (Step::Writing { features }, result) => {
                     self.end_ledger_write(index, request, features, &result);
                 }
+                (Step::Reading(_), Ok(read)) if owner.is_shared => self.write_shared_key(index, node, &read),
                 (Step::Reading(task), Ok(read)) => self.finish_ledger_task(index, node, task, &read),
                 (Step::Reading(Task::Import(target, Homes::All)), Err(_)) => {
                     self.read_ledger(index, node, Task::Import(target, Homes::Majority));
@@ -194,6 +202,7 @@ impl Simulator<'_> {
                 }
                 import()
             }
+            _ if owner.is_shared => Task::Write,
             _ if std::mem::take(&mut owner.is_listed) => Task::BucketDelete,
             (_, 0) if owner.kind.is_none() => {
                 let call = *self.ledger.listing.insert(self.calls.next_id());
@@ -253,7 +262,12 @@ impl Simulator<'_> {
             }
             (Task::Remove, _) if owner.entries > 0 => {
                 let number = (owner.entries - 1).saturating_sub(owner.stream.below(3) as u8);
-                (Intent::Remove(entries::entry(number)), entries::remove(owner.kind, number), None, None)
+                (
+                    Intent::Remove(entries::entry(number)),
+                    entries::remove(owner.kind, number, None),
+                    None,
+                    None,
+                )
             }
             (Task::Write, _) if owner.entries < ENTRIES_MAX => {
                 let number = owner.entries;
@@ -302,6 +316,23 @@ impl Simulator<'_> {
         );
     }
 
+    /// Deletes a shared key, or writes or removes one of a few entries, so that the owners' requests conflict.
+    fn write_shared_key(&mut self, index: usize, node: NodeIndex, read: &Answer) {
+        let Owner { kind, stream, .. } = &mut self.ledger.owners[index];
+        let number = stream.below(10) as u8;
+        let options = WriteOptions { ttl: Some(0), ..WriteOptions::default() };
+        let op = match stream.below(8) {
+            0 | 1 if read.siblings.is_found() => {
+                ClientOp::Put { context: read.context(), value: Value::Tombstone, options }
+            }
+            2 | 3 if read.siblings.is_found() && *kind != Some(Kind::Counter) => {
+                entries::remove(*kind, number, Some(read.context()))
+            }
+            _ => entries::write(*kind, number, read.context(), options),
+        };
+        self.send_ledger_request(index, node, Step::Writing { features: 0 }, None, op);
+    }
+
     /// Handles the result of a write. It is retried once with the same request ID if it failed, and sometimes
     /// also on success, as if the response had been lost.
     fn end_ledger_write(
@@ -311,6 +342,9 @@ impl Simulator<'_> {
         features: u64,
         result: &Result<Answer, AttemptFailure>,
     ) {
+        if let Ok(answer) = result {
+            self.oracle.log_acknowledgement(&sent.key, answer);
+        }
         let is_first = features & Feature::RepeatedName.bit() == 0;
         let repeats = is_first && (result.is_err() || self.ledger.owners[index].stream.below(20) == 0);
         if result.as_ref().map_or_else(AttemptFailure::is_maybe_done, |_| repeats) {

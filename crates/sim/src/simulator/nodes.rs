@@ -185,6 +185,7 @@ impl Nodes {
             | Event::Request { node, .. } => process(node).downtime.paused_until_ns,
             Event::Storage { node, request, .. } => of_disk(node, Some(&request.op)),
             Event::Synced { node, .. } => of_disk(node, None),
+            Event::CheckConvergence => self.iter().map(|process| process.downtime.paused_until_ns).min()?,
             _ => return None,
         };
         if until <= now_ns {

@@ -1,9 +1,11 @@
-//! Oracle support for applications, which can send arbitrary requests.
+//! Oracle support for applications and the ledger's shared keys, which get arbitrary requests.
 
 use std::ops::RangeInclusive;
 
 use cartwheel_check::{Exemption, Violation, ViolationKind};
+use cartwheel_core::Answer;
 use cartwheel_core::Key;
+use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::Indexer;
 use cartwheel_core::replica::{Write, WriteContent};
 use cartwheel_core::time::WallTime;
@@ -29,7 +31,7 @@ impl Oracle {
         version: &Version,
     ) {
         match &write.value {
-            WriteContent::Changed(_) if self.data_types.is_of_application => {
+            WriteContent::Changed(_) if self.data_types.is_of_application || self.ledger.is_shared(key) => {
                 // An update's context carries its coordinator's time minus one microsecond.
                 let now = WallTime(write.context.0.latest().0 + 1);
                 self.expiry.on_change(key, before, now, &mut self.findings);
@@ -41,6 +43,13 @@ impl Oracle {
                 log.on_version(at_ns, write, before, version);
             }
             _ => {}
+        }
+    }
+
+    /// Records that a write to `key` has succeeded.
+    pub fn log_acknowledgement(&mut self, key: &Key, answer: &Answer) {
+        if let Some((log, dot)) = self.change_logs.get_mut(key).zip(answer.dot) {
+            log.on_acknowledged(dot);
         }
     }
 
@@ -69,6 +78,11 @@ impl Oracle {
                 }
             }
         }
+    }
+
+    /// Returns the requests of the logged writes to `key` that `state` has seen.
+    pub fn updates_in(&self, key: &Key, state: &Siblings) -> Vec<RequestId> {
+        self.change_logs.get(key).map(|log| log.requests_in(state)).unwrap_or_default()
     }
 
     /// Returns whether a version of the data type at `key` has expired on any node.

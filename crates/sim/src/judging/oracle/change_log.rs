@@ -72,6 +72,12 @@ impl ChangeLog {
         self.has_expired |= state.versions().iter().any(Version::has_expired);
     }
 
+    pub fn requests_in(&self, state: &Siblings) -> Vec<RequestId> {
+        let known = state.context().0;
+        let seen = self.writes.iter().filter(|write| known.contains(write.execution.dot));
+        seen.map(|write| write.execution.request).collect()
+    }
+
     pub fn has_expired(&self) -> bool {
         self.has_expired
     }

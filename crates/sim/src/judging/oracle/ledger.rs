@@ -38,6 +38,8 @@ pub struct LedgerOracle(BTreeMap<Key, Account>);
 #[derive(Debug, Default)]
 struct Account {
     is_data_type: bool,
+    /// Whether the key has several owners. They make no claims, because a change log judges it.
+    is_shared: bool,
     claims: Claims,
     /// The claims to add if the in-flight write is acknowledged.
     pending: Claims,
@@ -68,11 +70,26 @@ struct Claims {
 
 impl LedgerOracle {
     pub fn new(scenario: &Scenario) -> Self {
-        let keys = entries::keys(scenario).into_iter();
-        Self(
-            keys.map(|(key, kind)| (key, Account { is_data_type: kind.is_some(), ..Account::default() }))
-                .collect(),
-        )
+        let own = entries::keys(scenario)
+            .into_iter()
+            .map(|(key, kind)| (key, Account { is_data_type: kind.is_some(), ..Account::default() }));
+        let shared = entries::shared_keys(scenario)
+            .into_iter()
+            .map(|(key, _)| (key, Account { is_shared: true, ..Account::default() }));
+        Self(own.chain(shared).collect())
+    }
+
+    pub fn is_shared(&self, key: &Key) -> bool {
+        self.0.get(key).is_some_and(|account| account.is_shared)
+    }
+
+    /// Returns each shared key, with the merged state of all members.
+    pub fn shared_states(&self, snapshot: &ClusterSnapshot<'_>) -> BTreeMap<Key, Siblings> {
+        self.0
+            .keys()
+            .filter(|key| self.is_shared(key))
+            .map(|key| (key.clone(), held_by_members(snapshot, key)))
+            .collect()
     }
 
     /// Returns whether `key` belongs to the ledger. The oracles that need the ground truth skip such keys.
@@ -249,9 +266,10 @@ impl LedgerOracle {
     }
 
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        for (key, Account { claims, is_pruned, .. }) in &self.0 {
-            let members = snapshot.processes.iter().filter(|process| !process.is_gone());
-            let held = entries::of(&merged(members.map(|process| process.disk.read(key))));
+        for (key, Account { claims, is_pruned, .. }) in
+            self.0.iter().filter(|(_, account)| !account.is_shared)
+        {
+            let held = entries::of(&held_by_members(snapshot, key));
             let present =
                 if findings.one_value.period(key).is_some() { claims.latest } else { claims.present };
             let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) { 0 } else { claims.absent };
@@ -331,6 +349,11 @@ impl Account {
 fn entries_that_may_remain<'a>(stored: &Siblings, in_flight: impl Iterator<Item = &'a Siblings>) -> Entries {
     let with_copy = in_flight.map(|copy| entries::of(&stored.merge(copy, Policy::KeepSiblings)));
     with_copy.fold(entries::of(stored), |all, entries| all | entries)
+}
+
+fn held_by_members(snapshot: &ClusterSnapshot<'_>, key: &Key) -> Siblings {
+    let members = snapshot.processes.iter().filter(|process| !process.is_gone());
+    merged(members.map(|process| process.disk.read(key)))
 }
 
 fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {

@@ -301,6 +301,12 @@ impl Oracle {
         {
             self.ledger.on_pruned(key);
         }
+        if let Some((write, dot)) = update.write().zip(change.dot)
+            && before.counter(dot.actor) < dot.counter
+            && let Some(version) = change.siblings.versions().iter().find(|version| version.dot == dot)
+        {
+            self.log_version(snapshot.at_ns, key, write, before, version);
+        }
         self.ledger.on_update(
             (snapshot, node.id()),
             key,

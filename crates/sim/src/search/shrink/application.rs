@@ -31,6 +31,7 @@ fn round(search: &mut Search<'_>) {
     search.try_two_seeds(&Scenario { fault: Vec::new(), ..search.best.clone() });
     steps::remove_faults(search);
     remove_visits(search);
+    remove_pauses(search);
     remove_settings(search);
     steps::remove_nodes(search);
     remove_single_visits(search);
@@ -62,6 +63,17 @@ fn remove_visits(search: &mut Search<'_>) {
         // A scenario that lists no visits would generate random ones.
         !candidate.app_visit.is_empty() && search.try_many_seeds(&candidate, search.effort > 0)
     });
+}
+
+fn remove_pauses(search: &mut Search<'_>) {
+    for index in 0..search.best.app_visit.len() {
+        let mut candidate = search.best.clone();
+        let visit = &mut candidate.app_visit[index];
+        visit.pause_after = None;
+        if visit.pause.take().is_some() {
+            search.try_two_seeds(&candidate);
+        }
+    }
 }
 
 /// Removes visits one at a time. A race can depend on delays caused by other visits, so each candidate starts

@@ -8,24 +8,26 @@ use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, Span, TargetSpec};
 use crate::simulator::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {
-    let nodes = stream.between(3, 9) as u32;
+    // Most bugs need few nodes and partitions, whereas background traffic grows with both.
+    let nodes: u32 = pick(stream, &[3, 3, 3, 3, 3, 3, 4, 4, 4, 4, 4, 4, 4, 5, 5, 5, 5, 6, 7, 9]);
+    let partitions = pick(stream, &[8, 8, 8, 8, 8, 8, 8, 8, 8, 8, 16, 16, 16, 16, 32, 128]);
     let n = stream.between(1, u64::from(nodes.min(5))) as u8;
     let mut quorum = || QuorumSpec(Quorum::Count(stream.between(1, u64::from(n)) as u8));
     ClusterSpec {
         r: quorum(),
         w: quorum(),
         n,
-        partitions: 1 << stream.between(3, 7),
+        partitions,
         replica_timeout: Span::from_ms(stream.between(20, 200)),
         suspect_after: stream.between(1, 4) as u32,
         spares: pick(stream, &[0, 0, 1, 2, 3]),
-        swim_interval: Span::from_ms(stream.between(200, 2_000)),
+        swim_interval: Span::from_ms(stream.between(300, 2_000)),
         gossip_interval: Span::from_ms(stream.between(100, 1_000)),
-        reap_after: Span::from_ms(stream.between(1_200, 2_500)),
+        reap_after: Span::from_ms(stream.between(600, 1_800)),
         hint_bytes_max: pick(stream, &[1, 1_000, 1 << 30, 1 << 30]),
         past_entries_max: pick(stream, &[1, 3, 10, 50]),
         hint_interval: Span::from_ms(stream.between(50, 1_000)),
-        anti_entropy_interval: Span::from_ms(stream.between(10, 200)),
+        anti_entropy_interval: Span::from_ms(stream.between(1_200, 5_000) / u64::from(partitions.min(32))),
         ..ClusterSpec::of(nodes)
     }
 }
@@ -49,7 +51,7 @@ pub(super) fn draw_background_throttling(stream: &mut Stream, cluster: &mut Clus
 /// Sometimes makes nodes reap tombstones so early that messages with older versions can still be in flight.
 pub(super) fn draw_early_reaping(stream: &mut Stream, cluster: &mut ClusterSpec) {
     let soon = Span::from_ms(stream.between(20, 300));
-    cluster.reap_after = if stream.below(2) == 0 { soon } else { cluster.reap_after };
+    cluster.reap_after = if stream.below(3) == 0 { soon } else { cluster.reap_after };
 }
 
 /// Sometimes disables one or two repair mechanisms, because a working one can mask a broken one.

@@ -21,19 +21,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     keys.small_message_bytes_max = pick(stream, &[None, Some(256), Some(2_048)]);
     keys.peer_queue_max = pick(stream, &[None, None, Some(32), Some(256)]);
     keys.peer_queue_bytes_max = pick(stream, &[None, Some(128 << 10), Some(512 << 10)]);
-    let NetworkSpec {
-        latency, between_zones, client, loss, reordering, reordering_delay, bandwidth_kib, ..
-    } = scenario.network.clone();
-    scenario.network = NetworkSpec {
-        latency,
-        between_zones,
-        client,
-        loss,
-        reordering,
-        reordering_delay,
-        bandwidth_kib: bandwidth_kib.max(100),
-        ..NetworkSpec::default()
-    };
+    use_streams(&mut scenario.network);
+    scenario.network.bandwidth_kib = scenario.network.bandwidth_kib.max(100);
     let is_padded = scenario.further.workload.value_bytes.is_some();
     match scenario.workload.kind {
         KindSpec::DataTypes { of: TypeSpec::Set | TypeSpec::Map, .. } if !is_padded => {
@@ -52,6 +41,23 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         }
         _ => {}
     }
+}
+
+/// Removes the settings that apply only to single messages.
+pub(super) fn use_streams(network: &mut NetworkSpec) {
+    let NetworkSpec {
+        latency, between_zones, client, loss, reordering, reordering_delay, bandwidth_kib, ..
+    } = network.clone();
+    *network = NetworkSpec {
+        latency,
+        between_zones,
+        client,
+        loss,
+        reordering,
+        reordering_delay,
+        bandwidth_kib,
+        ..NetworkSpec::default()
+    };
 }
 
 fn has_no_size_limits(scenario: &Scenario) -> bool {

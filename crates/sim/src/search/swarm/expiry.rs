@@ -19,9 +19,9 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.workload.requests.reuse_id = Probability::default();
     // Values expire only if clients leave their keys alone for a while.
     let keys = scenario.workload.keys;
-    scenario.workload.keys = keys.max(pick(stream, &[1, 40, 150]));
+    scenario.workload.keys = keys.max(pick(stream, &[1, 16, 40]));
     if stream.below(2) == 0 && keys <= 150 {
-        scenario.listing = Some(ListingSpec { every: Span::from_ms(stream.between(50, 400)) });
+        scenario.listing = Some(ListingSpec { every: Span::from_ms(stream.between(150, 800)) });
     }
     let has_exact_clocks = stream.below(2) == 0;
     if has_exact_clocks {

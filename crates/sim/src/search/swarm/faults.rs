@@ -68,8 +68,8 @@ pub(super) fn draw(stream: &mut Stream) -> NemesisSpec {
         join: weight(),
         leave: weight(),
         replace: weight(),
-        every: Span::from_ms(stream.between(200, 3_000)),
-        lasts: Span::from_ms(stream.between(100, 4_000)),
+        every: Span::from_ms(stream.between(200, 1_400)),
+        lasts: Span::from_ms(stream.between(100, 2_200)),
         ..NemesisSpec::default()
     }
 }

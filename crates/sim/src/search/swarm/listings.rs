@@ -9,7 +9,7 @@ use crate::simulator::streams::Stream;
 /// homes are later raised to N. Their existing keys are then only on the first homes until anti-entropy has
 /// copied them.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
-    let every = Span::from_ms(stream.between(50, 400));
+    let every = Span::from_ms(stream.between(150, 800));
     let at = Span::from_ms(stream.between(500, 4_000));
     if stream.below(4) != 0 {
         return;

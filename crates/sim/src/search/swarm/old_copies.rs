@@ -147,6 +147,41 @@ pub(super) fn draw_extra_faults(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
+/// Gives a disk a past before it is copied: earlier boots, unclean stops, and hints for a peer.
+pub(super) fn draw_past(stream: &mut Stream, scenario: &mut Scenario) {
+    let copy = scenario.fault.iter().find_map(|fault| match fault {
+        Fault::CopyStopped { at, nodes, .. } => Some((at.ns(), nodes.first().copied().unwrap_or(1))),
+        Fault::RestoreDisk { at, back, node, .. } => Some((at.ns().saturating_sub(back.ns()), *node)),
+        Fault::RestoreCluster { at, back, .. } => Some((at.ns().saturating_sub(back.ns()), 1)),
+        _ => None,
+    });
+    // The nemesis makes its own copies at any time, and mostly of disks that no fault has hit yet.
+    let has_random_copies = scenario
+        .nemesis
+        .is_some_and(|nemesis| nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside > 0);
+    if has_random_copies && stream.below(3) == 0 {
+        scenario.nemesis.get_or_insert_default().rolling_restart += 3;
+    }
+    let nodes = scenario.cluster.nodes;
+    let Some((copied_ns, node)) = copy.filter(|(at_ns, _)| *at_ns >= 1_000_000_000 && nodes > 2) else {
+        return;
+    };
+    let lasts = Span::from_ms(20);
+    for _ in 0..stream.below(4) {
+        let at = Span::from_ns(stream.between(copied_ns / 4, copied_ns - 2 * lasts.ns()));
+        scenario.fault.push(match stream.below(3) {
+            0 => Fault::Restart { at, lasts, node },
+            1 => Fault::Crash { at, lasts, node },
+            _ => Fault::Partition {
+                at,
+                lasts: Span::from_ns(copied_ns - at.ns()),
+                side: vec![node % nodes + 1],
+            },
+        });
+    }
+    scenario.fault.sort_by_key(Fault::at);
+}
+
 /// Makes all writes blind if a key's only home can be rolled back, so that losing a write cannot bring back
 /// what it replaced.
 pub(super) fn make_losable_writes_blind(scenario: &mut Scenario) {
@@ -178,7 +213,7 @@ fn draw_stale_disk(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
         Fault::CopyStopped { at: Span::from_ms(copied_ms), lasts, nodes: vec![node] },
         Fault::RollBack { at: Span::from_ms(at_ms), lasts, nodes: vec![node] },
     ];
-    scenario.duration = Span::from_ms(at_ms + 6_000);
+    scenario.duration = Span::from_ms(at_ms + 4_000);
     (node, at_ms)
 }
 

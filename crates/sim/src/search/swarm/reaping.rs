@@ -23,10 +23,10 @@ pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-/// For one seed in thirty, has clients delete keys steadily, without any faults. Links or disks are so slow
+/// For one seed in fifty, has clients delete keys steadily, without any faults. Links or disks are so slow
 /// that reaping rounds run back to back. No write may fail, and all tombstones must be gone at the end.
 pub(super) fn draw_many_deletes(stream: &mut Stream, scenario: &mut Scenario) {
-    if stream.below(30) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
+    if stream.below(50) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;
     }
     draw_plain_cluster(stream, scenario, Span::from_ms(1_000));

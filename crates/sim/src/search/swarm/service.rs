@@ -16,9 +16,9 @@ pub(super) fn draw_read_rule(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
-    match stream.below(120) {
+    match stream.below(240) {
         0..3 => draw_queues(stream, scenario),
-        3..5 => draw_slow_links(stream, scenario),
+        3..7 => draw_slow_links(stream, scenario),
         _ => {}
     }
 }
@@ -39,7 +39,7 @@ pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, r
         suspect_after,
         last_write_wins,
         digest_reply_bytes_min,
-        ..ClusterSpec::of(stream.between(3, 6) as u32)
+        ..ClusterSpec::of(stream.between(3, 5) as u32)
     };
     scenario.settle = settle(&scenario.cluster);
     scenario.network = NetworkSpec::default();

@@ -16,8 +16,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         0..32 => draw_membership_churn(stream, scenario),
         32..56 => draw_losses_in_a_row(stream, scenario),
         56..72 => draw_rollback(stream, scenario),
-        72..76 => draw_many_nodes(stream, scenario),
-        76..78 => draw_many_keys(stream, scenario),
+        72 => draw_many_nodes(stream, scenario),
+        76 => draw_many_keys(stream, scenario),
         78..86 => old_copies::draw_unreplicated_writes(stream, scenario),
         86..92 => old_copies::draw_second_loss(stream, scenario),
         92..108 => damage::draw_blocks_everywhere(stream, scenario),
@@ -55,7 +55,7 @@ pub(super) fn speed_up(cluster: &mut ClusterSpec) {
 fn draw_membership_churn(stream: &mut Stream, scenario: &mut Scenario) {
     resize(scenario, u32::from(scenario.cluster.n).max(2), pick(stream, &[8, 16]));
     speed_up(&mut scenario.cluster);
-    scenario.cluster.spares = 6;
+    scenario.cluster.spares = 4;
     let nemesis = scenario.nemesis.get_or_insert_default();
     let others: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
     nemesis.join = others / 3 + 1;
@@ -156,7 +156,7 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
     let nodes = stream.between(33, 40) as u32;
     let duration = Span::from_ms(5_000);
     resize(scenario, nodes, 64);
-    write_busily(scenario, duration, 150, 120.0);
+    write_busily(scenario, duration, 60, 40.0);
     let cluster = &mut scenario.cluster;
     cluster.replica_timeout = Span::from_ms(10);
     cluster.request_timeout = Span::from_ms(2_000);
@@ -176,7 +176,7 @@ fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
 /// timers.
 fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
     resize(scenario, u32::from(scenario.cluster.n).max(3), 8);
-    write_busily(scenario, Span::from_ms(3_500), stream.between(2_000, 4_000) as u32, 1_000.0);
+    write_busily(scenario, Span::from_ms(3_500), stream.between(1_000, 2_000) as u32, 600.0);
     let cluster = &mut scenario.cluster;
     let workload = &scenario.workload;
     let rate = pick(stream, &[50, 200]);

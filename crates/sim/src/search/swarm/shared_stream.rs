@@ -24,7 +24,7 @@ fn draw_base(stream: &mut Stream) -> Scenario {
     Scenario {
         name: super::NAME.into(),
         about: "The general swarm: options drawn from the seed.".into(),
-        duration: Span::from_ms(stream.between(5_000, 20_000)),
+        duration: Span::from_ms(stream.between(5_000, 7_000)),
         settle: cluster::settle(&cluster),
         rest: Span::default(),
         judge_every: Span::default(),

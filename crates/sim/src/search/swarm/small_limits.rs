@@ -27,9 +27,9 @@ pub(super) fn draw_large_values(stream: &mut Stream, scenario: &mut Scenario) {
 
 pub(super) fn draw_hot_key(stream: &mut Stream, scenario: &mut Scenario) {
     let has_data_type = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
-    let is_drawn = stream.below(if has_data_type { 16 } else { 160 }) == 0;
+    let is_drawn = stream.below(if has_data_type { 32 } else { 320 }) == 0;
     if is_drawn && is_light(scenario) && !has_rollback(scenario) {
-        write_busily(scenario, Span::from_ms(5_000), 1, pick(stream, &[300.0, 600.0]));
+        write_busily(scenario, Span::from_ms(5_000), 1, pick(stream, &[150.0, 400.0]));
         scenario.workload.buckets = 1;
     }
 }

@@ -12,7 +12,10 @@ use crate::simulator::streams::Stream;
 pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
     let clients = stream.between(1, 8) as u32;
     let keys = stream.between(1, 8) as u32;
-    let think = Latency::Exponential { min: Span::default(), mean: Span::from_ms(stream.between(5, 200)) };
+    let think = Latency::Exponential {
+        min: Span::default(),
+        mean: Span::from_ms(u64::from(clients) * stream.between(10, 90)),
+    };
     let remove = tenths(pick(stream, &[0, 2, 4]));
     let delete = tenths(pick(stream, &[0, 0, 1, 3]));
     let blind = tenths(pick(stream, &[0, 1, 5]));
@@ -53,7 +56,7 @@ pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
         3 => Some(hotspot),
         _ => None,
     };
-    let rate = stream.between(5, 200) as f64;
+    let rate = stream.between(5, 45) as f64;
     if stream.below(4) == 0 {
         workload.arrivals = ArrivalSpec::Open { rate };
     }
@@ -65,7 +68,7 @@ pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
 /// With many keys, some are used so rarely that nodes reap their tombstones during the run.
 pub(super) fn draw_more_keys(stream: &mut Stream, scenario: &mut Scenario) {
     let keys = scenario.workload.keys;
-    scenario.workload.keys = pick(stream, &[keys, keys, 40, 150]);
+    scenario.workload.keys = pick(stream, &[keys, keys, keys, keys, 16, 16, 30, 60]);
 }
 
 /// Switches the workload to a data type: always if one is `wanted`, otherwise for one seed in eight.
@@ -124,10 +127,12 @@ pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut Scenario) {
-    let every = Span::from_ms(pick(stream, &[100, 300]));
+    let every = Span::from_ms(pick(stream, &[350, 700]));
     let is_possible = scenario.disk.device.is_none() && scenario.cluster.anti_entropy;
-    scenario.further.workload.ledger_every = (stream.below(3) == 0 && is_possible).then_some(every);
-    if scenario.further.workload.ledger_every.is_some() && stream.below(2) == 0 {
+    scenario.further.workload.ledger_every = (stream.below(4) == 0 && is_possible).then_some(every);
+    let has_ledger = scenario.further.workload.ledger_every.is_some();
+    scenario.further.workload.ledger_writers = pick(stream, &[None, Some(2), Some(3)]).filter(|_| has_ledger);
+    if has_ledger && stream.below(2) == 0 {
         let at = Span::from_ms(1);
         let steps = [TypeStep::Create, TypeStep::Activate].map(|step| Fault::SetType {
             at,

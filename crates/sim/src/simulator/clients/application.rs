@@ -11,6 +11,7 @@ use cartwheel_core::listing::{
     Entry, Indexer, Listing, ListingError, ListingOp, ListingReply, ListingRequest,
 };
 use cartwheel_core::membership::PlanError;
+use cartwheel_core::version::Siblings;
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Status};
 
 use super::calls::Call;
@@ -188,6 +189,31 @@ impl Cluster<'_, '_> {
         self.0.notify_application(after_ns, AppInput::Woken(ticket));
     }
 
+    /// Pauses all nodes, so that the time until `until_ns` passes without their background events.
+    #[doc(hidden)]
+    pub fn pause_until(&mut self, until_ns: u64) {
+        let Simulator { nodes, oracle, agenda, .. } = &mut *self.0;
+        for node in nodes.indexes() {
+            nodes[node].downtime.paused_until_ns = until_ns;
+            oracle.node_outages.on_pause(agenda.now(), node, until_ns);
+        }
+    }
+
+    /// Returns the requests of the data type updates that `state` reflects.
+    #[doc(hidden)]
+    pub fn updates_in(&self, key: &Key, state: &Siblings) -> Vec<RequestId> {
+        self.0.oracle.updates_in(key, state)
+    }
+
+    /// Returns whether any disk holds the effect of a write.
+    #[doc(hidden)]
+    pub fn holds(&self, key: &Key, request: RequestId) -> bool {
+        self.0.nodes.iter().map(|process| process.disk.read(key)).any(|state| {
+            state.versions().iter().any(|version| version.request == request)
+                || self.updates_in(key, state).contains(&request)
+        })
+    }
+
     pub fn link(&mut self, client: usize, node: u32) -> Link {
         let node = NodeIndex::new(node);
         let simulator = &mut *self.0;
@@ -340,6 +366,8 @@ impl<'a> Simulator<'a> {
                 name,
                 id: host.visits.len() as u64 + 1,
                 seed: drawn as u32,
+                pause: None,
+                pause_after: None,
             }
         });
         self.host().visits.push(visit.clone());

@@ -55,6 +55,13 @@ pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
     (0..).zip(kinds).filter(|_| is_wanted).map(key).collect()
 }
 
+/// Returns the data types that several clients write.
+pub fn shared_keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
+    let count = if scenario.further.workload.ledger_writers > Some(0) { 3 } else { 0 };
+    let data_types = keys(scenario).into_iter().filter(|(_, kind)| kind.is_some()).take(count);
+    data_types.map(|(key, kind)| (Key::new(key.bucket(), &[key.key(), b"-shared"].concat()), kind)).collect()
+}
+
 pub fn entry(number: u8) -> Entries {
     1 << (2 * number)
 }
@@ -104,15 +111,15 @@ pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings
     change.siblings
 }
 
-/// Returns the request that removes the entry `number` from a map or a set, without a context.
-pub fn remove(kind: Option<Kind>, number: u8) -> ClientOp {
+/// Returns the request that removes the entry `number` from a map or a set.
+pub fn remove(kind: Option<Kind>, number: u8, context: Option<Context>) -> ClientOp {
     let name = Bytes::from(vec![number]);
     let op = if kind == Some(Kind::Map) {
         Op::Map(MapOp { removes: vec![Field { name, kind: field_kind(number) }], updates: Vec::new() })
     } else {
         Op::Set(SetOp { adds: Vec::new(), removes: vec![name] })
     };
-    ClientOp::Update { op, context: None, options: WriteOptions { ttl: Some(0), ..WriteOptions::default() } }
+    ClientOp::Update { op, context, options: WriteOptions { ttl: Some(0), ..WriteOptions::default() } }
 }
 
 /// Returns the type of the map field that represents entry `number`.

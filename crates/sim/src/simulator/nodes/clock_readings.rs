@@ -46,9 +46,9 @@ pub(crate) struct PeerClocks {
 
 impl Simulator<'_> {
     /// Returns whether nodes read each other's clocks. That slows down the simulation, so it is skipped if
-    /// nothing can expire. An application can set a time to live in any scenario.
+    /// nothing can expire. An application can set a time to live in any scenario, and real nodes always read them.
     pub(super) fn compares_clocks(&self) -> bool {
-        self.scenario.expiry.is_some() || self.host.is_some()
+        self.scenario.expiry.is_some() || self.host.is_some() || self.scenario.has_real_defaults()
     }
 
     pub(super) fn begin_clock_readings(&mut self, started: NodeIndex) {

@@ -37,7 +37,8 @@ pub(crate) struct Links {
     version: u32,
     /// Whether the links guarantee that small messages overtake large ones.
     has_chunks: bool,
-    by_ends: BTreeMap<Ends, Link>,
+    /// Boxed, because each event takes its link out of the map.
+    by_ends: BTreeMap<Ends, Box<Link>>,
 }
 
 #[derive(Debug)]
@@ -182,7 +183,7 @@ impl Simulator<'_> {
     }
 
     /// Takes the link of the running process, dropping any link of an earlier process.
-    fn take_link(&mut self, ends: Ends) -> Option<Link> {
+    fn take_link(&mut self, ends: Ends) -> Option<Box<Link>> {
         let start = self.nodes[ends.0].node.is_some().then_some(self.nodes[ends.0].starts);
         let links = self.nodes.links.as_mut()?;
         let limits = links.limits;
@@ -192,7 +193,7 @@ impl Simulator<'_> {
             Some(link) => link.tracked().for_each(|tracked| self.lose(ends, tracked)),
             None => {}
         }
-        Some(Link {
+        Some(Box::new(Link {
             ends,
             start: start?,
             sender: Sender::new(limits),
@@ -202,12 +203,12 @@ impl Simulator<'_> {
             connection: None,
             wake_ns: None,
             oracle: LinkOracle::new(ends, limits, bandwidth_kib),
-        })
+        }))
     }
 
     /// Puts a link back: handles the sender's events, and schedules the link's next event no later than
     /// `wake_ns`.
-    fn put_link(&mut self, mut link: Link, wake_ns: Option<u64>) {
+    fn put_link(&mut self, mut link: Box<Link>, wake_ns: Option<u64>) {
         let (from, to) = link.ends;
         let now_ns = self.agenda.now();
         while let Some(event) = link.sender.poll_event() {

@@ -26,6 +26,7 @@ use super::{AttemptFailure, Tally, Truth};
 use crate::explanation::report::{Measurements, Requests};
 use crate::internal::{Counter, Scenario};
 use crate::node_index::NodeIndex;
+use crate::scenario::Routing;
 use crate::scenario::{
     ExpirySpec, FurtherWorkloadKeys, KindSpec, RequestSpec, Sites, Span, UnusualVisit, VisitAction,
     VisitSpec, WorkloadSpec,
@@ -729,13 +730,20 @@ impl Clients {
         if pending.maybe_done {
             self.truth.mark_repeated(pending.request);
         }
+        // A numbered write stays only once, because its node may be cut off.
+        let stays = self.keys.routing == Some(Routing::Client)
+            && is_maybe_done
+            && !matches!(pending.action, Action::Reading { .. })
+            && pending.attempt_number.unwrap_or(0) == 0;
         if let Some(number) = pending.attempt_number.as_mut().filter(|_| is_maybe_done) {
             *number += 1;
             self.last_write_id.take_if(|id| *id == pending.sent_id);
         }
         pending.attempts += 1;
-        pending.node = next_node;
-        pending.route = (first, retries + 1);
+        if !stays {
+            pending.node = next_node;
+            pending.route = (first, retries + 1);
+        }
         pending.sent_ns = now_ns.saturating_add(backoff_ns);
         self.log.begin_attempt(client, pending.node, pending.sent_ns);
         self.clients[client].backoff_ns = backoff_ns;
