@@ -34,6 +34,8 @@ pub struct Bucket {
     pub(crate) client: Client,
     pub(crate) bucket_type: Option<Bytes>,
     pub(crate) name: Bytes,
+    /// What an update does with the metadata that it has read. `None` drops it with a warning.
+    pub(crate) keeps_metadata: Option<bool>,
 }
 
 /// A group of buckets that share default properties. If it has a data type, all their values have that data
@@ -60,7 +62,12 @@ impl BucketType {
 impl Bucket {
     pub(crate) fn new(client: Client, bucket_type: Option<Bytes>, name: Bytes) -> Self {
         // Omit the `default` bucket type, as Riak's clients do.
-        Self { client, bucket_type: bucket_type.filter(|type_name| type_name.as_ref() != b"default"), name }
+        Self {
+            client,
+            bucket_type: bucket_type.filter(|type_name| type_name.as_ref() != b"default"),
+            name,
+            keeps_metadata: None,
+        }
     }
 
     pub(crate) fn within(&self, timeout: Option<Duration>) -> Self {

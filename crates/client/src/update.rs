@@ -1,4 +1,6 @@
 use std::fmt;
+use std::io::{self, Write};
+use std::sync::Once;
 
 use std::time::Duration;
 
@@ -16,6 +18,15 @@ use crate::simulation;
 const ATTEMPTS_MAX: u32 = 32;
 
 impl Bucket {
+    /// Sets whether updates through this handle keep a key's index entries, metadata, links and expiry.
+    ///
+    /// If they do, the new value gets the latest expiry of the siblings, and their entries under each name that it
+    /// does not set itself. By default, they are dropped, with one warning on standard error.
+    #[must_use]
+    pub fn keep_metadata(self, keep: bool) -> Self {
+        Self { keeps_metadata: Some(keep), ..self }
+    }
+
     /// Reads `key`, passes all its values (none, one, or several siblings) to `change`, and replaces them
     /// with the result. Returns the object after the write.
     ///
@@ -38,7 +49,7 @@ impl Bucket {
         let bucket = self.within(None);
         let object = bucket.get(key.clone()).for_update().await?;
         let content = change(&values(&object)).into();
-        bucket.put_keeping_expiry(key, content).await?.context(object.context).return_body(true).await
+        bucket.put_replacing(key, content, &object).await?.context(object.context).return_body(true).await
     }
 
     /// Updates `key` like [`update`](Self::update), but starts again if another client has changed the key
@@ -63,7 +74,7 @@ impl Bucket {
         for _ in 0..ATTEMPTS_MAX {
             let object = bucket.get(key.clone()).await?;
             let content = change(&values(&object)).into();
-            let put = bucket.put_keeping_expiry(key.clone(), content).await?.return_body(true);
+            let put = bucket.put_replacing(key.clone(), content, &object).await?.return_body(true);
             let put = if object.is_found() { put.if_not_modified() } else { put.if_none_match() };
             match put.context(object.context).await {
                 Err(Error::Condition(_)) => {}
@@ -88,8 +99,37 @@ impl Bucket {
         let bucket = self.within(None);
         let object = bucket.get(key.clone()).for_update().await?;
         let value = change(object.parse_json()?);
-        bucket.put_json(key, &value)?.context(object.context).await?;
+        bucket.put_replacing(key, Content::json(&value)?, &object).await?.context(object.context).await?;
         Ok(value)
+    }
+
+    /// Creates the put of an update that has read `old`.
+    async fn put_replacing(&self, key: Bytes, content: Content, old: &Object) -> Result<Put, Error> {
+        static WARNING: Once = Once::new();
+        let kept = with_metadata_of(old, &content);
+        if self.keeps_metadata.is_none() {
+            let [new, kept] = [&content.0, &kept.0];
+            let drops_all = |new: usize, kept: usize| new == 0 && kept > 0;
+            let is_dropping = drops_all(new.indexes.len(), kept.indexes.len())
+                || drops_all(new.usermeta.len(), kept.usermeta.len())
+                || drops_all(new.links.len(), kept.links.len())
+                || new.expires_at != kept.expires_at && self.has_ttl().await.is_ok_and(|has_ttl| !has_ttl);
+            if is_dropping {
+                WARNING.call_once(|| {
+                    _ = writeln!(
+                        io::stderr(),
+                        "warning: an update in the bucket {:?} drops index entries, metadata, links or an \
+                     expiry; choose with `Bucket::keep_metadata`",
+                        String::from_utf8_lossy(&self.name)
+                    );
+                });
+            }
+        }
+        self.put_keeping_expiry(key, if self.keeps_metadata == Some(true) { kept } else { content }).await
+    }
+
+    async fn has_ttl(&self) -> Result<bool, Error> {
+        Ok(self.props().await?.ttl > Some(0))
     }
 
     /// Creates a put that preserves the expiry of previously read content, unless the bucket has a time to
@@ -98,7 +138,7 @@ impl Bucket {
         let expires = content.expires();
         let put = self.put(key, content);
         let Some(expires) = expires else { return Ok(put) };
-        if self.props().await?.ttl.is_some_and(|ttl| ttl > 0) {
+        if self.has_ttl().await? {
             return Ok(put);
         }
         // Rounding up would let a frequently updated value live forever.
@@ -107,6 +147,31 @@ impl Bucket {
             .map_or(0, |left| (left + Duration::from_millis(500)).as_secs());
         Ok(put.ttl(Duration::from_secs(seconds.max(1))))
     }
+}
+
+fn with_metadata_of(old: &Object, Content(own): &Content) -> Content {
+    let mut kept = own.clone();
+    for Content(sibling) in old.values() {
+        for pair in &sibling.indexes {
+            if own.indexes.iter().all(|other| other.key != pair.key) && !kept.indexes.contains(pair) {
+                kept.indexes.push(pair.clone());
+            }
+        }
+        for pair in &sibling.usermeta {
+            if kept.usermeta.iter().all(|other| other.key != pair.key) {
+                kept.usermeta.push(pair.clone());
+            }
+        }
+        for link in &sibling.links {
+            if own.links.is_empty() && !kept.links.contains(link) {
+                kept.links.push(link.clone());
+            }
+        }
+    }
+    // The new value stands for all siblings, so it must last as long as any of them.
+    let expiries: Option<Vec<u64>> = old.values().map(|sibling| sibling.0.expires_at).collect();
+    kept.expires_at = own.expires_at.or(expiries.into_iter().flatten().max());
+    Content(kept)
 }
 
 fn values(object: &Object) -> Vec<Content> {

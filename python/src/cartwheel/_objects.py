@@ -6,7 +6,7 @@ import json
 import re
 import zlib
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from typing import Any
@@ -76,6 +76,8 @@ class Object:
     """Pass this to the next write to replace exactly these values. Empty for a new key."""
     homes: int | None = field(default=None, compare=False)
     """How many primary replicas answered, if the node reports it. If below R, the values may be stale."""
+    has_concurrent_delete: bool = field(default=False, compare=False)
+    """Whether a delete that had not seen these values is their sibling. The application decides which wins."""
 
     @property
     def values(self) -> list[bytes]:
@@ -92,6 +94,25 @@ class Object:
         if len(self.contents) > 1:
             raise Siblings(f"{len(self.contents)} siblings were found; merge them, and write with their context")
         return self.contents[0].value if self.contents else None
+
+
+def with_metadata_of(found: Object, content: Content) -> Content:
+    """Adds the siblings' expiry, and their metadata and index entries under each name that `content` does not set."""
+    meta: dict[str, str] = {}
+    indexes: dict[str, list[Term]] = {}
+    for sibling in found.contents:
+        meta = {**sibling.meta, **meta}
+        for name, terms in sibling.indexes.items():
+            indexes.setdefault(name, []).extend([terms] if isinstance(terms, Term) else terms)
+    # The new value stands for all siblings, so it must last as long as any of them.
+    expiries = [sibling.expires for sibling in found.contents if sibling.expires]
+    expires = max(expiries, default=None) if len(expiries) == len(found.contents) else None
+    return replace(
+        content,
+        meta={**meta, **{name.lower(): value for name, value in content.meta.items()}},
+        indexes={**indexes, **{name.lower(): terms for name, terms in content.indexes.items()}},
+        expires=content.expires or expires,
+    )
 
 
 _to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
@@ -162,8 +183,9 @@ def object_of(response: Response) -> Object:
     expect(context and response.status in (200, 300))
     if response.status == 200:
         return Object([_content_of(response.headers, response.body)], context, homes_of(response))
-    contents = [_content_of(headers, body) for headers, body in _parts_of(response) if "x-riak-deleted" not in headers]
-    return Object(contents, context, homes_of(response))
+    parts = _parts_of(response)
+    contents = [_content_of(headers, body) for headers, body in parts if "x-riak-deleted" not in headers]
+    return Object(contents, context, homes_of(response), has_concurrent_delete=0 < len(contents) < len(parts))
 
 
 def _parts_of(response: Response) -> list[tuple[dict[str, str], bytes]]:

@@ -1,6 +1,8 @@
 """Sans-IO implementations of the calls for objects, listings and properties. Each is a method of both clients."""
 
 import math
+import sys
+import warnings
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Protocol, TypeVar, cast, overload
@@ -8,7 +10,7 @@ from typing import Any, Protocol, TypeVar, cast, overload
 from ._calls import Call, Caller
 from ._errors import ConditionFailed, Denied, Error, QuorumUnmet
 from ._messages import PING, Request
-from ._objects import Content, Object, Term, header_value, headers_of, object_of
+from ._objects import Content, Object, Term, header_value, headers_of, object_of, with_metadata_of
 from ._requests import (
     ESCAPED_NAMES,
     READ_OPTIONS,
@@ -88,12 +90,12 @@ async def put(
     `ttl`, the value expires after that many whole seconds; 0 means no expiry.
     """
     call, content = self._caller.begin(options.get("timeout")), Content.of(value)
-    if content_type or meta or indexes:
+    if content_type or meta is not None or indexes is not None:
         content = replace(
             content,
             content_type=content_type or content.content_type,
-            meta=meta or content.meta,
-            indexes=indexes or content.indexes,
+            meta=content.meta if meta is None else meta,
+            indexes=content.indexes if indexes is None else indexes,
         )
     headers = headers_of(content, context)
     if if_not_modified and context:
@@ -157,17 +159,22 @@ async def update(
     merge: Callable[[list[bytes]], T],
     *,
     bucket_type: Name | None = None,
+    keep_metadata: bool | None = None,
     **options: Any,
 ) -> T:
     """Passes all values of a key to `merge`, replaces them with its result, and returns that result.
 
     Concurrent updates become siblings, so `merge` must use all the values that it gets. If a write may have been
-    applied, the update is not restarted, because `merge` could then be applied to its own result. The new value only
-    has metadata, index entries and an expiry if `merge` returns them in a `Content`. That expiry is measured against
-    the local clock, and a `ttl` overrides it.
+    applied, the update is not restarted, because `merge` could then be applied to its own result.
+
+    With `keep_metadata=True`, the new value keeps the siblings' index entries, metadata and latest expiry, except where
+    `merge` returns its own in a `Content`. With `False` they are dropped, and by default dropped with a warning. An
+    expiry is measured against the local clock, and a `ttl` overrides it.
     """
     path = key_path(bucket_type, bucket, key)
-    return cast(T, await _update(self._caller, path, lambda found: merge(found.values), Content.of, options))
+    return cast(
+        T, await _update(self._caller, path, lambda found: merge(found.values), Content.of, keep_metadata, options)
+    )
 
 
 async def update_json(
@@ -178,11 +185,15 @@ async def update_json(
     merge: Callable[[list[Any]], T],
     *,
     bucket_type: Name | None = None,
+    keep_metadata: bool | None = None,
     **options: Any,
 ) -> T:
     """Like `update`, but for JSON values."""
     path = key_path(bucket_type, bucket, key)
-    return cast(T, await _update(self._caller, path, lambda found: merge(found.json_values), Content.json, options))
+    return cast(
+        T,
+        await _update(self._caller, path, lambda found: merge(found.json_values), Content.json, keep_metadata, options),
+    )
 
 
 async def keys(
@@ -249,7 +260,12 @@ async def _is_still_deleted(call: Call, path: str, context: str) -> bool:
 
 
 async def _update(
-    caller: Caller, path: str, merge: Callable[[Object], Any], encode: Callable[[Any], Content], options: Options
+    caller: Caller,
+    path: str,
+    merge: Callable[[Object], Any],
+    encode: Callable[[Any], Content],
+    keep_metadata: bool | None,
+    options: Options,
 ) -> Any:
     call = caller.begin(options.get("timeout"))
     for_read, for_write = split_options(options)
@@ -257,9 +273,44 @@ async def _update(
     value = merge(found)
     if hasattr(type(value), "__await__"):
         value = await value
+    if value is None:
+        _warn("the merge function returned None, which replaces the value; if you mean that, return Content.json(None)")
     content = value if isinstance(value, Content) else encode(value)
+    if keep_metadata is not False and any(old.meta or old.indexes or old.expires for old in found.contents):
+        kept = with_metadata_of(found, content)
+        if kept.expires != content.expires and ("ttl" in for_write or await _has_bucket_ttl(call, path)):
+            kept = replace(kept, expires=None)
+        if not keep_metadata:
+            _warn_of_losses(content, kept)
+        elif any(old.omitted for old in found.contents):
+            raise ValueError("keep_metadata: the key has more metadata than a node sends over HTTP")
+        else:
+            content = kept
     if content.expires and "ttl" not in for_write:
         for_write = {**for_write, "ttl": max(math.ceil(content.expires.timestamp() - call.world.wall_time()), 1)}
     request = Request("PUT", path + query_of(for_write), headers_of(content, found.context), content.value)
     await call.send(request, name_object_write(call, request, None), written)
     return value
+
+
+async def _has_bucket_ttl(call: Call, path_of_key: str) -> bool:
+    """Returns whether each write to the key's bucket gets a new expiry anyway."""
+    request = Request("GET", f"{path_of_key.rpartition('/keys/')[0]}/props", {})
+    try:
+        return bool((await call.send(request, "read", json_with("props", dict)))["props"].get("ttl"))
+    except Denied:
+        return False
+
+
+def _warn_of_losses(content: Content, kept: Content) -> None:
+    fields = {"indexes": "index entries", "meta": "metadata", "expires": "expiry"}
+    if lost := [words for name, words in fields.items() if getattr(kept, name) and not getattr(content, name)]:
+        _warn(f"this update drops the key's {' and '.join(lost)}; pass keep_metadata=True, or False if you mean that")
+
+
+def _warn(message: str) -> None:
+    """Attributes the warning to the first caller outside this package."""
+    frame, level = sys._getframe(), 1
+    while frame.f_back and frame.f_globals.get("__package__") == __package__:
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, stacklevel=level)

@@ -137,3 +137,20 @@ async fn conditional_updates_start_again_after_a_concurrent_change() {
         "d"
     );
 }
+
+#[tokio::test]
+async fn an_update_keeps_metadata_only_on_request() {
+    let cluster = TestCluster::start(1).await.expect("a cluster");
+    let sessions = cluster.client().bucket("sessions");
+    for user in ["ann", "bob"] {
+        let content = Content::json(&1).expect("JSON").with_index_bin("user", user).with_meta("schema", "2");
+        sessions.put("k", content).ttl(std::time::Duration::from_hours(1)).await.expect("written");
+    }
+    for (keep, expected) in [(true, (2, 1, true)), (false, (0, 0, false))] {
+        let sum = |views: Vec<u64>| views.iter().sum();
+        sessions.clone().keep_metadata(keep).update_json("k", sum).await.expect("written");
+        let object = sessions.get("k").await.expect("read");
+        let content = object.values().next().expect("a value");
+        assert_eq!((content.indexes().count(), content.metas().count(), content.expires().is_some()), expected);
+    }
+}
