@@ -111,6 +111,7 @@ ci-full $CARGO_INCREMENTAL="0":
     cargo build --release --locked
     CARTWHEEL_BINARY=target/release/cartwheel ci/scenarios.sh
     CARTWHEEL_BINARY=target/release/cartwheel ci/fuzz.sh 500..1500
+    ci/any-language.sh
     ci/madsim.sh
     ci/bench.sh
     TEST_TIME_LIMIT=1h CARTWHEEL_ROUNDS=10000 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored reused_keys

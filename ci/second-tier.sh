@@ -21,6 +21,7 @@ if [[ $part == "" || $part == processes ]]; then
   ci/tools.sh
   ci/real-cluster.sh
   ci/scripts.sh
+  SEEDS=20 ci/any-language.sh node
 fi
 
 if [ "$part" != libraries ]; then

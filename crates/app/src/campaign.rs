@@ -1,5 +1,6 @@
 //! Runs an application with many seeds, and shrinks and explains the first failure.
 
+mod page;
 mod plan;
 mod progress;
 mod saved;
@@ -17,12 +18,13 @@ use std::time::{Duration, Instant};
 use cartwheel_core::bucket::Props;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::counted;
-use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::application::Ticket;
 use cartwheel_sim::internal::cause::{Cause, Effort, Suspects};
 use cartwheel_sim::internal::shrink::application;
+use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::scenario::Origin;
 use serde::{Deserialize, Serialize};
+use toml::Table;
 
 use self::plan::Plan;
 use self::progress::Progress;
@@ -38,6 +40,8 @@ use crate::story::Story;
 /// The environment variable that selects a shrunk file or a seed to run instead of the test's seeds.
 const REPLAY: &str = "CARTWHEEL_REPLAY";
 
+/// The environment variable with the path for a failure's page.
+const REPORT: &str = "CARTWHEEL_REPORT";
 const WHY_TIME_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -45,6 +49,8 @@ const WHY_TIME_MAX: Duration = Duration::from_secs(20);
 pub struct Settings {
     /// A file, the name of a built-in scenario, or [`hostile::NAME`].
     pub scenario: PathBuf,
+    /// The scenario's text, if it differs from the file.
+    pub scenario_text: Option<String>,
     pub seeds: Range<u64>,
     /// Whether the test left `seeds` at its default, in which case a time budget may extend the range.
     pub has_default_seeds: bool,
@@ -56,6 +62,10 @@ pub struct Settings {
     pub owner: Owner,
     pub threads: usize,
     pub failures: PathBuf,
+    /// The test's own files.
+    pub sources: Vec<PathBuf>,
+    /// Where to write a failure's page.
+    pub report: Option<PathBuf>,
     pub shrink_seconds: f64,
     /// The name of the test, which is also used for the shrunk file.
     pub test: String,
@@ -88,13 +98,29 @@ struct Campaign<'a> {
     settings: &'a Settings,
     /// `None` if each seed generates its own scenario.
     scenario: Option<Scenario>,
+    /// The changes to the generated scenarios.
+    hostile: Table,
     /// The duration of the setup without faults. Only measured if the setup is long.
     setup_ns: OnceLock<u64>,
     types: Vec<(String, Props)>,
     progress: Progress,
 }
 
+/// Finds the mistakes in the input that [`fuzz`] would report as a failure.
+#[cfg(feature = "command")]
+pub fn validate(subject: &dyn Subject, settings: &Settings) -> Result<(), String> {
+    check_visits(subject)?;
+    Plan::new(settings, |name| std::env::var(name).ok())?;
+    Campaign::new(subject, settings, &settings.scenario).map(drop)
+}
+
 pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<Failure>> {
+    let mut summary = replay_or_search(subject, settings)?;
+    summary.is_of_command = subject.definition().is_command;
+    Ok(summary)
+}
+
+fn replay_or_search(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<Failure>> {
     check_visits(subject)?;
     let replay = std::env::var_os(REPLAY).filter(|value| !value.is_empty()).map(PathBuf::from);
     let seed = replay.as_ref().and_then(|value| value.to_str()?.parse::<u64>().ok());
@@ -109,7 +135,7 @@ pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<F
         ));
     }
     let campaign = Campaign::new(subject, settings, &settings.scenario)?;
-    warn_of_ignored_keys(&settings.scenario);
+    warn_of_ignored_keys(settings);
     if let Some(seed) = seed {
         return campaign.progress.during(|| campaign.search(&Plan::only(seed)));
     }
@@ -121,8 +147,11 @@ pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<F
 }
 
 /// Names the keys of a user's scenario file that only the built-in workloads use.
-fn warn_of_ignored_keys(path: &Path) {
-    let Ok(text) = std::fs::read_to_string(path) else { return };
+fn warn_of_ignored_keys(settings: &Settings) {
+    let path = &settings.scenario;
+    let Some(text) = settings.scenario_text.clone().or_else(|| std::fs::read_to_string(path).ok()) else {
+        return;
+    };
     let ignored = Scenario::parse("scenario", &text).map(|file| file.keys_ignored_by_applications());
     if let Ok(keys @ [_, ..]) = ignored.as_deref() {
         let keys = keys.join(", ");
@@ -133,8 +162,7 @@ fn warn_of_ignored_keys(path: &Path) {
 /// Reruns this test's saved failures, and returns their number if they all pass.
 fn run_saved(subject: &dyn Subject, settings: &Settings) -> Result<u64, Box<Failure>> {
     let mut passed = 0;
-    for seed in saved::seeds(settings) {
-        let file = saved::path(settings, seed);
+    for (seed, file) in saved::find(settings) {
         // The file may refer to a visit that has since been removed from the application.
         match Campaign::new(subject, settings, &file) {
             Ok(campaign) => {
@@ -182,13 +210,24 @@ pub fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, 
 }
 
 impl<'a> Campaign<'a> {
-    fn new(subject: &'a dyn Subject, settings: &'a Settings, scenario: &Path) -> Result<Self, String> {
-        let is_named = scenario != Path::new(hostile::NAME) || scenario.is_file();
-        let scenario = is_named.then(|| cartwheel_scenarios::load_for_application(scenario)).transpose()?;
+    fn new(subject: &'a dyn Subject, settings: &'a Settings, path: &Path) -> Result<Self, String> {
+        let text = match &settings.scenario_text {
+            Some(text) if path == settings.scenario => Some(text.into()),
+            _ if path == Path::new(hostile::NAME) && !path.is_file() => None,
+            _ => Some(cartwheel_scenarios::read(path)?),
+        };
+        let changes = text.as_deref().and_then(hostile::settings_in);
+        let scenario = text
+            .filter(|_| changes.is_none())
+            .map(|text| Scenario::parse_for_application(&path.display().to_string(), &text));
+        let scenario = scenario.transpose().map_err(|error| error.to_string())?;
+        let hostile = changes.unwrap_or_default();
+        hostile::check(&hostile, &subject.definition().visits)?;
         let mut campaign = Self {
             subject,
             settings,
             scenario,
+            hostile,
             setup_ns: OnceLock::new(),
             types: Vec::new(),
             progress: Progress::new(&settings.test),
@@ -203,7 +242,9 @@ impl<'a> Campaign<'a> {
                 seed,
                 &self.subject.definition().visits,
                 self.setup_ns.get().copied().unwrap_or(0),
+                &self.hostile,
             )
+            .expect("the settings have been checked")
         };
         self.scenario.clone().unwrap_or_else(drawn).with_flaw(self.settings.flaw)
     }
@@ -220,12 +261,15 @@ impl<'a> Campaign<'a> {
         story: (Story, Variation),
     ) -> Outcome {
         let scenario = &scenario.clone().into_variant();
-        self.progress.of_seed(seed, || run(subject, &self.types, scenario, seed, story, None))
+        self.progress.of_seed(seed, || run(subject, &self.types, scenario, seed, story, Observers::default()))
     }
 
     /// Runs a seed twice while recording its story, and fails if the runs differ.
     fn run_twice(&self, scenario: &Scenario, seed: u64) -> Result<Outcome, Box<Failure>> {
         let [mut first, second] = [(); 2].map(|()| self.run(scenario, seed, Story::recording()));
+        if let Some(why) = self.subject.breakdown() {
+            return Err(why.into());
+        }
         let is_same =
             first.report.trace_digest == second.report.trace_digest && Kind::of(&first) == Kind::of(&second);
         match first.story.first_difference(&second.story) {
@@ -344,7 +388,7 @@ impl<'a> Campaign<'a> {
         };
         let began = Instant::now();
         let budget = Duration::try_from_secs_f64(self.settings.shrink_seconds).unwrap_or(Duration::MAX);
-        let may_continue = || began.elapsed() < budget;
+        let may_continue = || began.elapsed() < budget && self.subject.breakdown().is_none();
         let (small, runs) =
             application::shrink(first.expanded.clone(), first.report.clone(), &mut trial, &may_continue);
         let outcome = match self.run_twice(&small, small.seed.unwrap_or(seed)) {
@@ -385,9 +429,9 @@ impl<'a> Campaign<'a> {
     fn read_back(&self, path: &Path, outcome: &Outcome) -> Result<(), String> {
         let copy = cartwheel_scenarios::load_for_application(path)?.with_flaw(self.settings.flaw);
         let seed = copy.seed.unwrap_or(1);
-        let again = self
-            .progress
-            .of_seed(seed, || run(self.subject, &self.types, &copy, seed, Default::default(), None));
+        let again = self.progress.of_seed(seed, || {
+            run(self.subject, &self.types, &copy, seed, Default::default(), Observers::default())
+        });
         match [&again, outcome].map(|outcome| &outcome.report.trace_digest) {
             [found, wanted] if found != wanted => Err(format!("its digest is {found}, expected {wanted}")),
             _ if Kind::of(&again) != Kind::of(outcome) => Err("it does not fail in the same way".into()),
@@ -437,11 +481,21 @@ impl<'a> Campaign<'a> {
         let replay = file
             .map(|file| format!("\nreplay        {}", self.command(&file.display().to_string())))
             .unwrap_or_default();
+        let why = self.why(outcome);
+        let path = self
+            .settings
+            .report
+            .clone()
+            .or_else(|| std::env::var_os(REPORT).filter(|path| !path.is_empty()).map(PathBuf::from));
+        let page = path.map_or_else(String::new, |path| match self.write_page(&path, outcome, &why) {
+            Ok(()) => format!("\npage          {}", path.display()),
+            Err(error) => format!("\ncannot write {}: {error}", path.display()),
+        });
         let story = format!(
-            "{}\n\n{head} This run has {size}:\n\n{}\n\n{}\n\n{}\n\ntrace digest  {}{replay}",
+            "{}\n\n{head} This run has {size}:\n\n{}\n\n{}\n\n{}\n\ntrace digest  {}{page}{replay}",
             cause(outcome),
             story.text(run),
-            self.why(outcome),
+            why,
             whose_fault(outcome, self.subject.definition()),
             report.trace_digest
         );
@@ -458,7 +512,9 @@ impl<'a> Campaign<'a> {
         if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = kind {
             cause = Cause::of_repeated_run(report, symptom, |on_recording| {
                 let scenario = &scenario.clone().into_variant();
-                run(self.subject, &self.types, scenario, report.seed, Default::default(), Some(on_recording));
+                let mut observers = Observers::default();
+                observers.on_recording = Some(on_recording);
+                run(self.subject, &self.types, scenario, report.seed, Default::default(), observers);
             });
         } else if let Some((who, mistake)) = &outcome.mistake {
             cause.say(format!("{who} fails at {}", outcome.story.place.as_ref().unwrap_or(&mistake.place)));

@@ -10,23 +10,29 @@ mod pb;
 mod traffic;
 mod validity;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_core::version::{Policy, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use cartwheel_riak::props::OwnerProps;
 use cartwheel_riak::serve::{self, Step};
 use cartwheel_sim::internal::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
 
+pub use self::freshness::entries_of;
 use self::freshness::{Acknowledged, lacks};
 use self::node::{Answered, Question, SimulatedNode};
+#[cfg(feature = "command")]
+pub use self::pb::server_info;
 pub use self::traffic::Traffic;
 use self::validity::KeysOfActors;
+use crate::met::Met;
 use crate::program::{Definition, Reply, Request};
+use crate::run::Variation;
 use crate::story::{Story, shown_values};
 
 /// The ticket bit that marks a request's timeout.
@@ -38,8 +44,8 @@ pub struct InvalidRequest {
     pub why: String,
 }
 
-/// A substitute result for a single request, used to test whether a failure depends on it. The request never
-/// reaches the cluster.
+/// A substitute result for a single request, used to test whether a failure depends on it. An error keeps the
+/// request from reaching the cluster. An answer replaces the real one, so that nothing else changes.
 #[derive(Clone, Debug)]
 pub struct Replacement {
     /// The number of gets and puts before this one. Its retries are replaced too.
@@ -52,15 +58,23 @@ pub struct Gateway<'a> {
     pub first_invalid: Option<InvalidRequest>,
     /// Request counts by client, which the run drains.
     pub traffic: BTreeMap<usize, Traffic>,
+    /// The errors of clients that do not report their own, which the run drains.
+    pub met: Vec<(usize, Met)>,
+    /// For each client that will pause: after how many more responses, and for how many nanoseconds.
+    pub pauses: BTreeMap<usize, (u32, u64)>,
+    pub last_request_ns: u64,
     definition: &'a Definition,
     keys_of_actors: KeysOfActors,
     n: u8,
     requests: BTreeMap<Ticket, Served>,
-    /// Replies that are delivered when their tickets are woken.
-    replies_in_flight: BTreeMap<Ticket, Reply>,
+    /// Replies that are delivered when their tickets are woken, with that time.
+    replies_in_flight: BTreeMap<Ticket, (u64, Reply)>,
     acknowledged: Acknowledged,
     executions: usize,
-    replacement: Option<Replacement>,
+    listings: usize,
+    /// The requests whose responses have reached a paused client, so that they can no longer time out.
+    paused: BTreeSet<Ticket>,
+    variation: Variation,
     replaced_request: Option<RequestId>,
 }
 
@@ -71,11 +85,13 @@ struct Served {
     steps: Pin<Box<dyn Future<Output = Reply>>>,
     /// The latest step that accessed a key.
     call: Option<(CallId, Key)>,
+    /// The latest listing, and when it began.
+    listing: Option<(Listing, u64)>,
     is_writing: bool,
     has_reached_node: bool,
     /// The versions that had been acknowledged when the current read started.
     expected: Vec<Version>,
-    /// The substitute result of the current step, if any. Delivered when the ticket is woken.
+    /// The substitute result of the current step, if any.
     replaced: Option<Result<Answer, ClientError>>,
 }
 
@@ -94,7 +110,7 @@ fn is_answer(input: &AppInput) -> bool {
 }
 
 impl<'a> Gateway<'a> {
-    pub fn new(definition: &'a Definition, n: u8, replacement: Option<Replacement>) -> Self {
+    pub fn new(definition: &'a Definition, n: u8, variation: Variation) -> Self {
         Self {
             first_invalid: None,
             traffic: BTreeMap::new(),
@@ -105,7 +121,12 @@ impl<'a> Gateway<'a> {
             replies_in_flight: BTreeMap::new(),
             acknowledged: Acknowledged::default(),
             executions: 0,
-            replacement,
+            listings: 0,
+            paused: BTreeSet::new(),
+            variation,
+            met: Vec::new(),
+            pauses: BTreeMap::new(),
+            last_request_ns: 0,
             replaced_request: None,
         }
     }
@@ -115,6 +136,11 @@ impl<'a> Gateway<'a> {
         self.requests.is_empty() && self.replies_in_flight.is_empty()
     }
 
+    /// Returns when the next sleep ends, unless a request is pending.
+    pub fn next_wake_ns(&self) -> Option<u64> {
+        self.replies_in_flight.values().map(|(at_ns, _)| *at_ns).min().filter(|_| self.requests.is_empty())
+    }
+
     pub fn send(
         &mut self,
         (cluster, story): (&mut Cluster<'_, '_>, &mut Story),
@@ -122,6 +148,7 @@ impl<'a> Gateway<'a> {
         request: Request,
         timeout_ns: Option<u64>,
     ) {
+        self.last_request_ns = cluster.now_ns();
         let n = cluster.status(node).map_or(u8::MAX, |status| status.cluster().homes_per_key());
         let questions = Rc::new(SimulatedNode::new(n, node, ticket));
         let asked = Rc::clone(&questions);
@@ -144,6 +171,7 @@ impl<'a> Gateway<'a> {
                 questions,
                 steps,
                 call: None,
+                listing: None,
                 is_writing: false,
                 has_reached_node: false,
                 expected: Vec::new(),
@@ -176,24 +204,24 @@ impl<'a> Gateway<'a> {
     ) -> Option<(Ticket, Reply)> {
         let is_answer = is_answer(&input);
         let (ticket, answered) = match input {
+            AppInput::Woken(ticket) if self.paused.contains(&(ticket ^ TIMEOUT)) => return None,
             AppInput::Woken(ticket) if ticket & TIMEOUT != 0 => {
                 let ticket = ticket & !TIMEOUT;
+                self.note_error(ticket, Met::TimedOut);
                 return self.abandon(cluster, story, ticket).then_some((ticket, Reply::TimedOut));
             }
             AppInput::Woken(ticket)
-                if let Some(result) =
+                if let Some(Err(error)) =
                     self.requests.get_mut(&ticket).and_then(|served| served.replaced.take()) =>
             {
-                (
-                    ticket,
-                    Answered::Executed(
-                        result.map(|answer| serve::Reply { answer, homes: self.n }).map_err(Into::into),
-                    ),
-                )
+                (ticket, Answered::Executed(Err(error.into())))
             }
-            AppInput::Woken(ticket) => return Some((ticket, self.replies_in_flight.remove(&ticket)?)),
+            AppInput::Woken(ticket) => return Some((ticket, self.replies_in_flight.remove(&ticket)?.1)),
             AppInput::Executed(ticket, result) => {
-                story.end_execution(cluster.now_ns(), ticket, &result);
+                story.end_execution(cluster, ticket, &result);
+                if let Some(met) = result.as_ref().err().and_then(Met::of) {
+                    self.note_error(ticket, met);
+                }
                 match result {
                     Ok(answer) => (ticket, Answered::Executed(Ok(self.on_answer(cluster, ticket, answer)?))),
                     Err(AttemptFailure::Error(error)) => {
@@ -208,8 +236,16 @@ impl<'a> Gateway<'a> {
                 }
             }
             AppInput::Listed(ticket, result) => {
-                story.end_listing(ticket, &result);
-                (ticket, Answered::Listed(result))
+                let served = self.requests.get_mut(&ticket)?;
+                let client = served.client;
+                let (listing, began_ns) = served.listing.take()?;
+                story.end_listing(cluster, ticket, &listing, &result);
+                (
+                    ticket,
+                    Answered::Listed(
+                        result.map(|entries| self.on_entries(client, &listing, began_ns, entries)),
+                    ),
+                )
             }
             AppInput::Changed(ticket, result) => (ticket, Answered::Changed(result)),
             AppInput::Start | AppInput::Visit(_) | AppInput::Converged => return None,
@@ -223,30 +259,57 @@ impl<'a> Gateway<'a> {
         Some((ticket, self.advance(cluster, story, ticket)?))
     }
 
+    fn note_error(&mut self, ticket: Ticket, met: Met) {
+        let Some(served) = self.requests.get(&ticket).filter(|_| self.definition.is_command) else { return };
+        self.met.push((served.client, met));
+        if served.is_writing && matches!(met, Met::TimedOut | Met::QuorumUnmet | Met::Broken) {
+            self.met.push((served.client, Met::UnknownOutcome));
+        }
+    }
+
+    /// Returns the entries that the client gets.
+    fn on_entries(
+        &mut self,
+        client: usize,
+        listing: &Listing,
+        began_ns: u64,
+        entries: Vec<Entry>,
+    ) -> Vec<Entry> {
+        self.traffic.entry(client).or_default().stale_reads +=
+            u64::from(self.acknowledged.contradicts(listing, began_ns, &entries));
+        self.listings += 1;
+        match &self.variation {
+            Variation::Listing(index, others) if index + 1 == self.listings => others.clone(),
+            _ => entries,
+        }
+    }
+
     fn on_answer(
         &mut self,
         cluster: &Cluster<'_, '_>,
         ticket: Ticket,
         answer: Answer,
     ) -> Option<serve::Reply> {
-        let served = self.requests.get(&ticket)?;
+        let served = self.requests.get_mut(&ticket)?;
         let (_, key) = served.call.as_ref()?;
         self.keys_of_actors.learn(key, &answer);
         // The node may have stopped while its response was in flight.
         let status =
             std::iter::once(served.node).chain(0..self.n.into()).find_map(|node| cluster.status(node));
+        let siblings = if answer.siblings.versions().len() > 1 { shown_values(&answer) } else { 0 };
+        let traffic = self.traffic.entry(served.client).or_default();
+        traffic.siblings_max = traffic.siblings_max.max(siblings as u64);
         if served.is_writing {
-            self.acknowledged.insert(key, &answer);
+            self.acknowledged.insert(key, &answer, cluster.now_ns());
         } else {
             let policy =
                 status.as_ref().map_or(Policy::OneValue, |status| status.effective_props_of_key(key).policy);
-            let traffic = self.traffic.entry(served.client).or_default();
             traffic.stale_reads +=
                 u64::from(served.expected.iter().any(|version| lacks(&answer, version, policy)));
-            traffic.sibling_reads +=
-                u64::from(answer.siblings.versions().len() > 1 && shown_values(&answer) > 1);
+            traffic.sibling_reads += u64::from(siblings > 1);
         }
         let homes = status.map_or(0, |status| status.homes_among(key, &answer.by));
+        let answer = served.replaced.take().and_then(Result::ok).unwrap_or(answer);
         Some(serve::Reply { answer, homes })
     }
 
@@ -265,14 +328,19 @@ impl<'a> Gateway<'a> {
             self.first_invalid.get_or_insert(InvalidRequest { ticket, client, why });
         }
         self.executions += 1;
-        if let Some(replacement) = &self.replacement
+        if let Variation::Request(replacement) = &self.variation
             && (replacement.index + 1 == self.executions
                 || served.is_writing && self.replaced_request == Some(request))
         {
             self.replaced_request = served.is_writing.then_some(request);
             served.replaced = Some(replacement.result.clone());
-            cluster.wake(ticket, replacement.after_ns);
-            return Some(());
+            if replacement.result.is_err() {
+                cluster.wake(ticket, replacement.after_ns);
+                return Some(());
+            }
+        }
+        if served.is_writing {
+            self.acknowledged.on_sent(&key, request);
         }
         served.expected = if served.is_writing { Vec::new() } else { self.acknowledged.of(&key) };
         let execute = if is_get_for_write { Cluster::get_for_write } else { Cluster::execute };
@@ -289,7 +357,7 @@ impl<'a> Gateway<'a> {
             let client = served.client;
             let node = served.node;
             let question = match served.steps.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-                Poll::Ready(reply) => return self.finish(cluster, ticket, reply),
+                Poll::Ready(reply) => return self.finish(cluster, story, ticket, reply),
                 Poll::Pending => served.questions.take_question(),
             };
             if !matches!(question, Question::Props(_)) {
@@ -309,6 +377,7 @@ impl<'a> Gateway<'a> {
                 }
                 Question::Props(_) => _ = self.round_trip_ns(cluster, ticket),
                 Question::List(listing) => {
+                    served.listing = Some((listing.clone(), cluster.now_ns()));
                     self.round_trip_ns(cluster, ticket)?;
                     story.begin_listing(cluster.now_ns(), (ticket, client, node), &listing.query);
                     cluster.list(ticket, node, listing);
@@ -322,7 +391,13 @@ impl<'a> Gateway<'a> {
         }
     }
 
-    fn finish(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket, reply: Reply) -> Option<Reply> {
+    fn finish(
+        &mut self,
+        cluster: &mut Cluster<'_, '_>,
+        story: &mut Story,
+        ticket: Ticket,
+        reply: Reply,
+    ) -> Option<Reply> {
         let served = self.requests.get(&ticket)?;
         let type_exists = |name: &[u8]| {
             self.definition.bucket_types.iter().any(|(declared, _)| declared.as_bytes() == name)
@@ -331,6 +406,17 @@ impl<'a> Gateway<'a> {
         if let Some(why) = served.questions.validity.take().complaint(type_exists) {
             self.first_invalid.get_or_insert(InvalidRequest { ticket, client: served.client, why });
             *self.traffic.entry(served.client).or_default() += Traffic::answer(served.is_writing);
+        }
+        if served.has_reached_node
+            && let Some((responses, pause_ns)) = self.pauses.remove(&served.client)
+        {
+            if responses <= 1 {
+                story.note_pause(cluster.now_ns(), served.client, pause_ns);
+                self.paused.insert(ticket);
+                self.reply_after(cluster, ticket, pause_ns, reply);
+                return None;
+            }
+            self.pauses.insert(served.client, (responses - 1, pause_ns));
         }
         if served.call.is_some() {
             return self.requests.remove(&ticket).map(|_| reply);
@@ -359,7 +445,7 @@ impl<'a> Gateway<'a> {
 
     fn reply_after(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket, ns: u64, reply: Reply) {
         self.requests.remove(&ticket);
-        self.replies_in_flight.insert(ticket, reply);
+        self.replies_in_flight.insert(ticket, (cluster.now_ns() + ns, reply));
         cluster.wake(ticket, ns);
     }
 }

@@ -6,7 +6,9 @@
 //! guarantees.
 
 use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::scenario::{AppVisit, Span};
 use cartwheel_sim::streams::Draws;
+use toml::{Table, Value};
 
 /// The name under which a test can select these scenarios, as it would a built-in one.
 pub const NAME: &str = "hostile";
@@ -32,12 +34,38 @@ struct Generator<'a> {
     visits: Vec<(u64, u64)>,
 }
 
+/// Returns the settings in a scenario file that only changes the default scenarios: one that has their name,
+/// and no `duration`.
+pub fn settings_in(text: &str) -> Option<Table> {
+    let table: Table = text.trim_start_matches('\u{feff}').parse().ok()?;
+    (table.get("name")?.as_str() == Some(NAME) && !table.contains_key("duration")).then_some(table)
+}
+
+/// Checks that `settings` fit the clusters that the seeds generate.
+pub fn check(settings: &Table, names: &[String]) -> Result<(), String> {
+    if let Some(key) = ["fault", "app_visit", "seed"].iter().find(|key| settings.contains_key(**key)) {
+        return Err(format!(
+            "{NAME}: each seed generates `{key}`; to choose it, write a scenario with another name"
+        ));
+    }
+    let seeds = if settings.is_empty() { 0 } else { 64 };
+    (0..seeds).try_for_each(|seed| scenario(seed, names, 0, settings).map(drop))
+}
+
 /// `names` lists the application's visits and must not be empty. `setup_ns` is the approximate duration of
 /// its setup.
-pub fn scenario(seed: u64, names: &[String], setup_ns: u64) -> Scenario {
+pub fn scenario(seed: u64, names: &[String], setup_ns: u64, settings: &Table) -> Result<Scenario, String> {
+    let stated = |path: &[&str]| {
+        let value = path[1..].iter().try_fold(settings.get(path[0])?, |value, key| value.get(key))?;
+        // The parser rejects numbers that are out of range.
+        Some(value.as_integer()?.clamp(1, 1_000).unsigned_abs())
+    };
     let mut draws = Draws::from(!seed);
-    let nodes = pick(&mut draws, &[3, 4, 5, 5]);
-    let clients = draws.between(2, 4);
+    let nodes = pick(&mut draws, &[3, 4, 5, 5]).max(stated(&["cluster", "n"]).unwrap_or(0));
+    let nodes = stated(&["cluster", "nodes"]).unwrap_or(nodes);
+    let clients = stated(&["workload", "clients"])
+        .or(stated(&["workload", "cart", "clients"]))
+        .unwrap_or(draws.between(2, 4));
     let burst_max = pick(&mut draws, &[2, 3, 3, 4, 4, 12]);
     let mut generator =
         Generator { draws, names, nodes, clients, burst_max, faults: Vec::new(), visits: Vec::new() };
@@ -54,8 +82,35 @@ pub fn scenario(seed: u64, names: &[String], setup_ns: u64) -> Scenario {
             generator.burst(at);
         }
     }
-    let text = generator.text(now + 3 * SECOND);
-    Scenario::parse_for_application(NAME, &text).expect("a generated scenario is valid")
+    let mut text = generator.text(now + 3 * SECOND);
+    if !settings.is_empty() {
+        let mut table: Table = text.parse().expect("a generated scenario is TOML");
+        merge(&mut table, settings);
+        table["workload"].as_table_mut().map(|workload| workload.remove("clients"));
+        text = table.to_string();
+    }
+    let mut scenario =
+        Scenario::parse_for_application(NAME, &text).map_err(|error| error.without_line().to_string())?;
+    draw_pauses(&mut Draws::from(seed), &mut scenario.app_visit);
+    Ok(scenario)
+}
+
+fn merge(table: &mut Table, changes: &Table) {
+    for (key, change) in changes {
+        match (table.get_mut(key), change) {
+            (Some(Value::Table(inner)), Value::Table(changes)) => merge(inner, changes),
+            _ => _ = table.insert(key.clone(), change.clone()),
+        }
+    }
+}
+
+/// For one seed in three, makes a few clients stop in the middle of a visit, as for a garbage collection.
+fn draw_pauses(draws: &mut Draws, visits: &mut [AppVisit]) {
+    for _ in 0..pick(draws, &[0, 0, 0, 0, 1, 3]) {
+        let visit = &mut visits[draws.index(visits.len())];
+        visit.pause = Some(Span::from_ms(pick(draws, &[2_000, 15_000, 40_000])));
+        visit.pause_after = Some(pick(draws, &[1, 1, 2, 3, 4]));
+    }
 }
 
 /// Returns whether a setup that took `setup_ns` in one run might exceed the minimum fault-free time in

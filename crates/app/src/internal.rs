@@ -1,6 +1,7 @@
 //! Items that only Cartwheel's own tests need. They can change in any release.
 
 use cartwheel_sim::Report;
+use cartwheel_sim::internal::Observers;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::trace::Recording;
 
@@ -21,7 +22,9 @@ pub fn run_once<S: 'static>(
     on_recording: Option<&mut dyn FnMut(Recording)>,
 ) -> Result<Report, String> {
     panics::install_hook();
-    let outcome = run(app, &check(app, scenario)?, scenario, seed, Default::default(), on_recording);
+    let mut observers = Observers::default();
+    observers.on_recording = on_recording.map(|callback| callback as _);
+    let outcome = run(app, &check(app, scenario)?, scenario, seed, Default::default(), observers);
     match verdict::Kind::of(&outcome) {
         Some(_) => Err(verdict::cause(&outcome)),
         None => Ok(outcome.report),

@@ -36,6 +36,9 @@
 
 mod campaign;
 mod clocks;
+#[cfg(feature = "command")]
+#[doc(hidden)]
+pub mod command;
 mod gateway;
 mod hostile;
 #[cfg(feature = "rust")]

@@ -1,5 +1,7 @@
 //! The conditions that application code can encounter, so that a summary can list those it never did.
 
+use cartwheel_core::ClientError;
+use cartwheel_sim::internal::application::AttemptFailure;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -33,4 +35,17 @@ impl Met {
         (Self::StaleRead, "stale_read", "stale read"),
         (Self::Crash, "crash", "crash"),
     ];
+
+    /// Classifies a failed attempt. An unreachable node is no error yet, because there are others.
+    pub fn of(failure: &AttemptFailure) -> Option<Self> {
+        use ClientError::{NotAMember, Overloaded, QuorumUnmet, StorageFailed, Timeout, Unfit};
+        match failure {
+            AttemptFailure::Error(Timeout { .. }) => Some(Self::TimedOut),
+            AttemptFailure::Error(QuorumUnmet { .. }) => Some(Self::QuorumUnmet),
+            AttemptFailure::Error(Overloaded { .. } | NotAMember | StorageFailed) => Some(Self::Overloaded),
+            AttemptFailure::Error(Unfit(_)) => Some(Self::ConditionFailed),
+            AttemptFailure::Disconnected => Some(Self::Broken),
+            AttemptFailure::Error(_) | AttemptFailure::Unreachable => None,
+        }
+    }
 }

@@ -26,6 +26,9 @@ pub struct Definition {
     /// Why a failure might not be the application's fault, such as an untested interpreter.
     #[serde(default)]
     pub caveat: Option<String>,
+    /// Whether the application is a separate program, whose own client does not report its errors.
+    #[serde(skip)]
+    pub is_command: bool,
 }
 
 /// What an application needs to know at the start of a run.
@@ -61,6 +64,11 @@ pub trait Subject: Sync {
     /// meaningless.
     fn has_quit(&self) -> bool {
         false
+    }
+
+    /// Returns why the application can no longer be simulated. No result means anything from then on.
+    fn breakdown(&self) -> Option<String> {
+        None
     }
 }
 
@@ -118,8 +126,8 @@ pub enum Action {
     },
 }
 
-#[derive(Debug)]
-#[cfg_attr(not(feature = "rust"), expect(dead_code, reason = "Python speaks only HTTP"))]
+#[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "rust"), expect(dead_code, reason = "only the Rust client connects separately"))]
 pub enum Request {
     Connect,
     Frame(Bytes),
@@ -132,7 +140,10 @@ pub enum Request {
 pub enum Reply {
     /// The sleep has ended, or the connection is established.
     Done,
-    #[cfg_attr(not(feature = "rust"), expect(dead_code, reason = "Python speaks only HTTP"))]
+    #[cfg_attr(
+        not(any(feature = "rust", feature = "command")),
+        expect(dead_code, reason = "Python speaks only HTTP")
+    )]
     Frames(Bytes),
     Http(Box<http::Response<Bytes>>),
     Refused,

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::bucket::{Props, TypeError};
+use cartwheel_core::listing::Entry;
 use cartwheel_core::listing::Indexer;
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, Status};
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::application::{self, AppInput, Application, Cluster, Ticket};
 use cartwheel_sim::internal::{Observers, Scenario};
-use cartwheel_sim::trace::Recording;
 
 use crate::clocks::Clock;
 use crate::gateway::{Gateway, InvalidRequest, Replacement, Traffic};
@@ -33,7 +33,15 @@ const VISIT_NS_MAX: u64 = 600 * SECOND_NS;
 /// forever would keep the replicas from converging.
 const BACKGROUND_NS_MAX: u64 = 10 * SECOND_NS;
 
+/// After this time without a request, the nodes are paused while the check sleeps, so that days pass quickly.
+const IDLE_NS_MAX: u64 = 60 * SECOND_NS;
+const CHECK_SLEEP_NS_MAX: u64 = 400 * 86_400 * SECOND_NS;
+/// A check that wakes up this often without a request is polling for something that never happens.
+const SKIPS_MAX: u32 = 5_000;
+
 pub struct Outcome {
+    /// Whether the application's check judges writes that a single-value bucket discards.
+    pub may_discard_writes: bool,
     pub report: Report,
     /// The scenario, expanded into the run's explicit visits and faults.
     pub expanded: Scenario,
@@ -67,6 +75,8 @@ pub enum Variation {
     None,
     NoCrashes,
     Request(Replacement),
+    /// The successful listing with this index returns these entries.
+    Listing(usize, Vec<Entry>),
 }
 
 struct Run<'a> {
@@ -90,19 +100,21 @@ struct Run<'a> {
     /// The last request of the setup or the check, if it was invalid.
     may_be_caught: Option<InvalidRequest>,
     is_watching: bool,
+    /// How often the run has skipped ahead to the check's next timer.
+    skips: u32,
     invalid: Option<(String, Ticket)>,
     mistake: Option<(String, Mistake)>,
     tallies: BTreeMap<String, Tally>,
 }
 
-/// `types` are the subject's bucket types.
+/// `types` are the subject's bucket types. Of `recorder`, only the fields about recordings are used.
 pub fn run(
     subject: &dyn Subject,
     types: &[(String, Props)],
     scenario: &Scenario,
     seed: u64,
     (story, variation): (Story, Variation),
-    on_recording: Option<&mut dyn FnMut(Recording)>,
+    recorder: Observers<'_>,
 ) -> Outcome {
     let definition = subject.definition();
     let clients = scenario.workload.clients as usize;
@@ -113,11 +125,10 @@ pub fn run(
         locate: story.locate,
         allows_crashes: !matches!(variation, Variation::NoCrashes),
     };
-    let replacement = if let Variation::Request(replacement) = variation { Some(replacement) } else { None };
     let mut run = Run {
         definition,
         program: subject.start(&start),
-        gateway: Gateway::new(definition, scenario.cluster.n, replacement),
+        gateway: Gateway::new(definition, scenario.cluster.n, variation),
         story,
         founders: scenario.cluster.nodes,
         clocks: start.clocks,
@@ -130,19 +141,22 @@ pub fn run(
         held: None,
         may_be_caught: None,
         is_watching: false,
+        skips: 0,
         invalid: None,
         mistake: None,
         tallies: BTreeMap::new(),
     };
     let mut observers = Observers::default();
-    observers.on_recording = on_recording.map(|callback| callback as _);
+    observers.on_recording = recorder.on_recording.map(|callback| callback as _);
+    observers.wants_whole_recording = recorder.wants_whole_recording;
     let (report, expanded) = application::run(scenario, seed, &mut run, observers);
     if let Some(Mistake { place, message }) = run.program.finish() {
         run.fail("teardown".into(), &place, message);
     }
     (0..clients).for_each(|client| run.count_traffic(client));
     let Run { mistake, invalid, setup_ns, tallies, story, .. } = run;
-    Outcome { report, expanded, mistake, invalid, setup_ns, tallies, story }
+    let may_discard_writes = definition.has_check && scenario.expect.lost_writes_max.is_none();
+    Outcome { may_discard_writes, report, expanded, mistake, invalid, setup_ns, tallies, story }
 }
 
 /// Returns the nodes that each client knows: the founding members in its zone, or all of them if its zone has
@@ -192,6 +206,8 @@ impl Application for Run<'_> {
             }
             AppInput::Woken(WATCH) => self.watch(cluster),
             AppInput::Visit(visit) => {
+                let pause = visit.pause.map(|pause| (visit.pause_after.unwrap_or(1), pause.ns()));
+                self.gateway.pauses.extend(pause.map(|pause| (visit.client as usize - 1, pause)));
                 self.begin(
                     cluster,
                     Task {
@@ -212,6 +228,9 @@ impl Application for Run<'_> {
             input if let Some(held) = &mut self.held => held.push(input),
             input => {
                 let reply = self.gateway.handle(cluster, &mut self.story, input);
+                std::mem::take(&mut self.gateway.met)
+                    .into_iter()
+                    .for_each(|(client, met)| self.count_met(client, met));
                 self.check_requests(cluster);
                 if let Some((ticket, reply)) = reply.filter(|_| self.mistake.is_none()) {
                     self.step(cluster, Event::Reply(ticket, reply));
@@ -281,7 +300,33 @@ impl Run<'_> {
         }
         self.is_watching = self.has_work();
         if self.is_watching {
-            cluster.wake(WATCH, SECOND_NS);
+            let after_ns = self.skip_sleep(cluster).unwrap_or(SECOND_NS);
+            cluster.wake(WATCH, after_ns);
+        }
+    }
+
+    /// Pauses the nodes until just after the next timer, if the check is only sleeping. Returns the length of the pause.
+    fn skip_sleep(&mut self, cluster: &mut Cluster<'_, '_>) -> Option<u64> {
+        let now_ns = cluster.now_ns();
+        let (_, began_ns) = self.tasks.values_mut().find(|(task, _)| task.name == CHECK)?;
+        let wake_ns = self.gateway.next_wake_ns()?;
+        if now_ns < self.gateway.last_request_ns + IDLE_NS_MAX
+            || wake_ns > CHECK_SLEEP_NS_MAX
+            || self.skips == SKIPS_MAX
+        {
+            return None;
+        }
+        self.skips += 1;
+        // The next call must come before the nodes resume, so that it can extend their pause.
+        let skipped_ns = wake_ns.saturating_sub(now_ns) + 1;
+        cluster.pause_until(now_ns + skipped_ns + 1);
+        *began_ns += skipped_ns;
+        Some(skipped_ns)
+    }
+
+    fn count_met(&mut self, client: usize, met: Met) {
+        if let Some(task) = self.latest_tasks.get(&client) {
+            *self.tallies.entry(task.name.clone()).or_default().met.entry(met).or_default() += 1;
         }
     }
 
@@ -337,15 +382,11 @@ impl Run<'_> {
                     self.check_requests(cluster);
                 }
                 Action::Abandon(ticket) => _ = self.gateway.abandon(cluster, &mut self.story, ticket),
-                Action::Sleep(ticket, ns) => self.gateway.sleep(cluster, ticket, ns.min(2 * VISIT_NS_MAX)),
+                Action::Sleep(ticket, ns) => self.gateway.sleep(cluster, ticket, ns.min(CHECK_SLEEP_NS_MAX)),
                 Action::Note { client, text } => {
                     self.story.note(cluster.now_ns(), client, || format!("notes: {text}"));
                 }
-                Action::Met { client, met } => {
-                    if let Some(task) = self.latest_tasks.get(&client) {
-                        *self.tallies.entry(task.name.clone()).or_default().met.entry(met).or_default() += 1;
-                    }
-                }
+                Action::Met { client, met } => self.count_met(client, met),
                 Action::Place(place) => self.story.place = Some(place),
                 Action::Fail(Mistake { place, message }) => {
                     self.story.note_failed_task(cluster.now_ns());
@@ -363,6 +404,7 @@ impl Run<'_> {
             self.story.note_clock(at_ns, client, "jumps to", clock.error_ns(at_ns));
         }
         self.last_end_ns = cluster.now_ns();
+        self.gateway.pauses.remove(&client);
         if let (Some(request), Ending::Error(_)) = (self.may_be_caught.take(), &ending) {
             self.fail_by(cluster, request);
         }

@@ -312,6 +312,12 @@ impl<S: 'static> App<S> {
             test: test.unwrap_or_else(|| "app".into()),
             command,
             flaw: self.flaw,
+            sources: std::env::var_os("CARGO_MANIFEST_DIR")
+                .map(PathBuf::from)
+                .into_iter()
+                .chain(std::env::current_exe())
+                .collect(),
+            ..Settings::default()
         };
         panics::install_hook();
         let guard = simulation::Campaign::begin();

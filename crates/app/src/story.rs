@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::listing::{Entry, ListingError, Query};
+use cartwheel_core::listing::{Entry, Listing, ListingError, Query};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientOp, Key, Quorum};
 use cartwheel_riak::content::Content;
-use cartwheel_sim::internal::application::{AttemptFailure, Ticket, operation_in_words};
+use cartwheel_sim::internal::application::{AttemptFailure, Cluster, Ticket, operation_in_words};
 use cartwheel_sim::internal::{Scenario, fault_in_words};
 use cartwheel_sim::trace::data_type_in_words;
 
-pub use self::accesses::Access;
+pub use self::accesses::{Access, Listed};
 use crate::clocks::error_in_words;
 use crate::program::{SETUP, Task};
 
@@ -40,6 +40,9 @@ pub struct Story {
     labels: BTreeMap<usize, String>,
     /// Each attempt of a get or a put.
     pub accesses: Vec<Access>,
+    pub listings: Vec<Listed>,
+    /// Descriptions of the visits' pauses.
+    pub pauses: Vec<String>,
     /// The visits that crashed, and when.
     pub crashes: Vec<(String, u64)>,
     /// Descriptions of the visits' clock offsets.
@@ -90,6 +93,13 @@ impl Story {
         }
     }
 
+    pub fn note_pause(&mut self, at_ns: u64, client: usize, pause_ns: u64) {
+        let [at, seconds] = [at_ns, pause_ns].map(|ns| ns as f64 / 1e9);
+        self.pauses
+            .extend(self.labels.get(&client).map(|who| format!("{who} paused for {seconds} s at {at:.4} s")));
+        self.note(at_ns, client, || format!("PAUSES for {seconds} s"));
+    }
+
     pub fn note_crash(&mut self, at_ns: u64, client: usize) {
         self.crashes.extend(self.labels.get(&client).map(|who| (who.clone(), at_ns)));
         self.note(at_ns, client, || "CRASHES before its next request".into());
@@ -134,20 +144,17 @@ impl Story {
             key: key.clone(),
             op: op.clone(),
             result: None,
+            is_stored: false,
+            updates: Vec::new(),
         });
         self.begin_request(at_ns, place, &(text + &options_in_words(op)), (Some(id), Some(op.clone())));
     }
 
     pub fn begin_listing(&mut self, at_ns: u64, place: (Ticket, usize, u32), query: &Query) {
-        let text = match query {
-            _ if !self.is_recorded => return,
-            Query::Buckets { .. } => "lists the buckets".to_owned(),
-            Query::Keys { bucket, .. } => format!("lists the keys of {}", bytes_in_words(&bucket.name)),
-            Query::Index { bucket, field, .. } => {
-                format!("queries {} of {}", bytes_in_words(field), bytes_in_words(&bucket.name))
-            }
-        };
-        self.begin_request(at_ns, place, &text, (None, None));
+        if self.is_recorded {
+            let verb = if let Query::Index { .. } = query { "queries" } else { "lists" };
+            self.begin_request(at_ns, place, &format!("{verb} {}", query_in_words(query)), (None, None));
+        }
     }
 
     fn begin_request(
@@ -170,10 +177,30 @@ impl Story {
         self.end_request(ticket, || "no response in time".into());
     }
 
-    pub fn end_execution(&mut self, at_ns: u64, ticket: Ticket, result: &Result<Answer, AttemptFailure>) {
+    /// Finds the unacknowledged writes that have taken effect, of the keys that satisfy `is_wanted`.
+    fn note_stored_writes(&mut self, cluster: &Cluster<'_, '_>, is_wanted: impl Fn(&Key) -> bool) {
+        for write in self.accesses.iter_mut().filter(|access| !access.is_read() && access.answer().is_none())
+        {
+            write.is_stored =
+                write.is_stored || is_wanted(&write.key) && cluster.holds(&write.key, write.request);
+        }
+    }
+
+    pub fn end_execution(
+        &mut self,
+        cluster: &Cluster<'_, '_>,
+        ticket: Ticket,
+        result: &Result<Answer, AttemptFailure>,
+    ) {
         if let Some(index) = self.open_accesses.remove(&ticket) {
-            self.accesses[index].ended_ns = at_ns;
-            self.accesses[index].result = Some(result.clone());
+            let access = &mut self.accesses[index];
+            access.ended_ns = cluster.now_ns();
+            access.result = Some(result.clone());
+            if let Ok(answer) = result {
+                let key = access.key.clone();
+                access.updates = cluster.updates_in(&key, &answer.siblings);
+                self.note_stored_writes(cluster, |other| *other == key);
+            }
         }
         let is_read = self.open.get(&ticket).is_some_and(|(_, is_read)| *is_read);
         self.end_request(ticket, || match result {
@@ -185,12 +212,26 @@ impl Story {
         });
     }
 
-    pub fn end_listing(&mut self, ticket: Ticket, result: &Result<Vec<Entry>, ListingError>) {
+    pub fn end_listing(
+        &mut self,
+        cluster: &Cluster<'_, '_>,
+        ticket: Ticket,
+        listing: &Listing,
+        result: &Result<Vec<Entry>, ListingError>,
+    ) {
+        if let (Some((line, _)), Ok(entries)) = (self.open.get(&ticket), result) {
+            let Line { at_ns, who, .. } = self.lines[*line].clone();
+            self.listings.push(Listed {
+                who,
+                at_ns,
+                ended_ns: cluster.now_ns(),
+                listing: listing.clone(),
+                entries: entries.clone(),
+            });
+            self.note_stored_writes(cluster, |_| true);
+        }
         self.end_request(ticket, || match result {
-            Ok(entries) if entries.is_empty() => "nothing".into(),
-            Ok(entries) => {
-                bytes_in_words(&Vec::from_iter(entries.iter().map(|entry| &entry.key[..])).join(&b", "[..]))
-            }
+            Ok(entries) => entries_in_words(entries),
             Err(error) => error.to_string(),
         });
     }
@@ -304,6 +345,21 @@ pub fn answer_in_words(answer: &Answer) -> String {
         count @ ..=SIBLINGS_MAX => format!("{count} siblings, {}", values.join(" and ")),
         count => format!("{count} siblings, such as {}", values[..SIBLINGS_MAX].join(" and ")),
     }
+}
+
+fn query_in_words(query: &Query) -> String {
+    match query {
+        Query::Buckets { .. } => "the buckets".into(),
+        Query::Keys { bucket, .. } => format!("the keys of {}", bytes_in_words(&bucket.name)),
+        Query::Index { bucket, field, .. } => {
+            format!("{} of {}", bytes_in_words(field), bytes_in_words(&bucket.name))
+        }
+    }
+}
+
+pub fn entries_in_words(entries: &[Entry]) -> String {
+    let keys = Vec::from_iter(entries.iter().map(|entry| &entry.key[..]));
+    if keys.is_empty() { "nothing".into() } else { bytes_in_words(&keys.join(&b", "[..])) }
 }
 
 pub fn value_in_words(value: &Value) -> String {

@@ -50,6 +50,8 @@ class Summary:
     The errors are `timed_out`, `quorum_unmet`, `unreachable`, `broken`, `overloaded` and `condition_failed`. The other
     keys are `unknown_outcome`, `siblings`, `stale_read` and `crash`.
     """
+    siblings_max: int = 0
+    """The most siblings that any key had when it was read or written."""
 
     def __repr__(self) -> str:
         return self.text
@@ -74,6 +76,7 @@ def fuzz(
     By default, each seed generates a short scenario with long outages, stale reads and clock skew. It runs 100 seeds,
     or as many as start within `seconds`. `shard=(2, 4)` runs the second of every four seeds, and `fresh_seeds` shifts
     them to a random start. `CARTWHEEL_SECONDS`, `CARTWHEEL_SHARD` and `CARTWHEEL_SEEDS` override these options.
+    A `scenario` such as `{"name": "hostile", "cluster": {"r": 1}}` changes settings of the default scenarios.
 
     If a seed fails, this shrinks it, saves the result in the directory `failures`, and raises a `Failure`, which is an
     `AssertionError`. From then on, the test runs that file first. If `CARTWHEEL_REPLAY` is set to such a file or to a
@@ -122,7 +125,7 @@ def fuzz(
             raise RuntimeError(f"the simulator exited with status {process.wait()}; see its standard error")
     if result["kind"] != "passed":
         raise _failure(result, session)
-    summary = Summary(*(result[name] for name in Summary.__dataclass_fields__))
+    summary = Summary(**{name: result[name] for name in Summary.__dataclass_fields__ if name in result})
     print(summary, file=sys.stderr)
     return summary
 
@@ -177,6 +180,7 @@ def _identity(app: type[App], scenario: str, crashes: float) -> dict[str, Any]:
     script = "" if test else f"{os.path.basename(sys.argv[0])} {app.__module__}"
     return {
         "test": test.partition("::")[2] or app.__name__,
+        "sources": [source] if (source := getattr(sys.modules.get(app.__module__), "__file__", None)) else [],
         "command": environment + command,
         "owner": {"test": test, "application": app.__qualname__, "options": f"{script} {float(crashes)} {content}"},
     }

@@ -1,5 +1,6 @@
 //! Shrunk failures saved as files. Each file belongs to one test, which reruns it before any other seed.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -35,8 +36,16 @@ impl Owner {
         let differs = |name, own: &str| {
             !own.is_empty() && !field(name).is_empty() && field(name) != one_line(own).trim_end()
         };
-        (differs(TEST, &self.test) || differs(APPLICATION, &self.application))
-            .then(|| format!("{} ({})", field(TEST), field(APPLICATION)))
+        (differs(TEST, &self.test) && self.as_named_in(text).is_none()
+            || differs(APPLICATION, &self.application))
+        .then(|| format!("{} ({})", field(TEST), field(APPLICATION)))
+    }
+
+    /// Returns this owner with the test name in `text`, if that has the same path from another directory.
+    fn as_named_in(&self, text: &str) -> Option<Self> {
+        let test = text.lines().find_map(|line| line.strip_prefix(TEST))?.trim_end();
+        let [own, other] = [&self.test, test].map(|name| Path::new(name.trim_start_matches("../")));
+        (own.ends_with(other) || other.ends_with(own)).then(|| Self { test: test.into(), ..self.clone() })
     }
 
     /// Computes the FNV-1a hash, which is stable across releases.
@@ -50,24 +59,37 @@ impl Owner {
 
 fn prefix(settings: &Settings) -> String {
     let letters = settings.test.chars().map(|letter| if letter.is_alphanumeric() { letter } else { '-' });
-    format!("{}-{:08x}-", letters.take(50).collect::<String>().trim_matches('-'), settings.owner.hash())
+    format!("{}-", letters.take(50).collect::<String>().trim_matches('-'))
 }
 
 pub fn path(settings: &Settings, seed: u64) -> PathBuf {
-    let path = settings.failures.join(format!("{}{seed}.toml", prefix(settings)));
+    let path =
+        settings.failures.join(format!("{}{:08x}-{seed}.toml", prefix(settings), settings.owner.hash()));
     std::path::absolute(&path).unwrap_or(path)
 }
 
-/// Returns the seeds of this campaign's saved failures, in ascending order.
-pub fn seeds(settings: &Settings) -> Vec<u64> {
-    let prefix = prefix(settings);
-    let seed_of = |entry: std::fs::DirEntry| {
-        entry.file_name().to_str()?.strip_prefix(&prefix)?.strip_suffix(".toml")?.parse().ok()
-    };
-    let mut seeds: Vec<u64> =
-        std::fs::read_dir(&settings.failures).into_iter().flatten().flatten().filter_map(seed_of).collect();
-    seeds.sort_unstable();
-    seeds
+/// Returns this campaign's saved failures by seed. A relative `failures` directory is looked for in and above the
+/// working directory and the test's own files.
+pub fn find(settings: &Settings) -> BTreeMap<u64, PathBuf> {
+    let starts =
+        settings.sources.iter().flat_map(|source| source.canonicalize()).chain(std::env::current_dir());
+    let mut directories = BTreeSet::new();
+    for start in starts {
+        directories.extend(start.ancestors().map(|directory| directory.join(&settings.failures)));
+    }
+    let files = directories.iter().flat_map(std::fs::read_dir).flatten().flatten().map(|entry| entry.path());
+    files.filter_map(|file| Some((own_seed(settings, &file)?, file))).collect()
+}
+
+/// Returns the seed in the name of `file`, if it belongs to this campaign.
+fn own_seed(settings: &Settings, file: &Path) -> Option<u64> {
+    let name = file.file_name()?.to_str()?.strip_prefix(&prefix(settings))?;
+    let (hash, seed) = name.strip_suffix(".toml")?.split_once('-')?;
+    let hash = u32::from_str_radix(hash, 16).ok()?;
+    let owner = &settings.owner;
+    let is_own =
+        hash == owner.hash() || hash == owner.as_named_in(&std::fs::read_to_string(file).ok()?)?.hash();
+    seed.parse().ok().filter(|_| is_own)
 }
 
 /// Writes the file atomically, so that a crash cannot leave it partially written.

@@ -35,6 +35,8 @@ pub struct Summary {
     /// The errors are `timed_out`, `quorum_unmet`, `unreachable`, `broken`, `overloaded` and
     /// `condition_failed`. The other keys are `unknown_outcome`, `siblings`, `stale_read` and `crash`.
     pub met: BTreeMap<String, BTreeMap<&'static str, u64>>,
+    /// The most siblings that any key had when it was read or written.
+    pub siblings_max: u64,
     /// The number of saved failures that were rerun first and passed.
     pub saved: u64,
     /// The number of requests to real nodes that were blocked during the campaign because they came from
@@ -49,6 +51,8 @@ pub struct Summary {
     idle_seeds: usize,
     #[serde(skip)]
     plan: Option<Plan>,
+    #[serde(skip)]
+    pub(super) is_of_command: bool,
     #[serde(skip)]
     cases: BTreeMap<Promise, u64>,
     #[serde(skip)]
@@ -92,6 +96,7 @@ impl Summary {
                 *counts.entry(key).or_default() += met.get(&kind).copied().unwrap_or(0);
             }
             *self.traffic.entry(name.clone()).or_default() += traffic;
+            self.siblings_max = self.siblings_max.max(traffic.siblings_max);
             *self.visits.entry(name.clone()).or_default() += done;
             if crashes > 0 {
                 *self.crashes.entry(name.clone()).or_default() += crashes;
@@ -195,9 +200,40 @@ impl Summary {
         Ok(())
     }
 
+    /// Writes what can hurt in production, although the test has passed.
+    fn write_risks(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        /// More than a few clients leave behind if they all merge what they read.
+        const MANY_SIBLINGS: u64 = 25;
+        if let count @ 2.. = self.siblings_max {
+            let advice = if count < MANY_SIBLINGS {
+                ""
+            } else {
+                "; writes without a context add up until nodes refuse them"
+            };
+            writeln!(f, "{}", row("siblings", format!("up to {count} in one key{advice}")))?;
+        }
+        if self.crashes.is_empty() && !self.is_of_command {
+            writeln!(
+                f,
+                "{}",
+                row("crashes", "none; set `crashes` to 0.1 to stop visits between their requests")
+            )?;
+        }
+        let how = if self.is_of_command { "by its port" } else { "with `v.per_client`" };
+        let memory = "all clients share one process, which hides a stale cache or a local lock";
+        writeln!(f, "{}", row("memory", format!("{memory}. Give each its own {how}")))
+    }
+
     /// Omits conditions that the visit cannot encounter, such as a stale read if it never reads.
     fn write_met(&self, f: &mut fmt::Formatter<'_>, name: &str) -> fmt::Result {
         let Traffic { requests, writes, .. } = self.traffic[name];
+        if requests == 0 && self.is_of_command {
+            return writeln!(
+                f,
+                "{}",
+                row("  UNTESTED", "it sent no request to its ports; does it use real nodes?")
+            );
+        }
         let mut met = Vec::new();
         let mut never = Vec::new();
         for (kind, key, words) in Met::ALL {
@@ -242,15 +278,7 @@ impl fmt::Display for Summary {
                 self.write_met(f, name)?;
             }
         }
-        if self.crashes.is_empty() {
-            writeln!(
-                f,
-                "{}",
-                row("crashes", "none; set `crashes` to 0.1 to stop visits between their requests")
-            )?;
-        }
-        let memory = "all clients share one process, which hides a stale cache or a local lock. Give each its own with `v.per_client`";
-        writeln!(f, "{}", row("memory", memory))?;
+        self.write_risks(f)?;
         for (promise, words) in PROMISES {
             if let Some(cases @ 1..) = self.cases.get(&promise).copied() {
                 writeln!(f, "{:13} {words}: {}", promise.to_string(), Ruling::Held { cases })?;

@@ -28,7 +28,7 @@ impl Kind {
     /// A store failure takes precedence, because it can cause the application to fail.
     pub fn of(outcome: &Outcome) -> Option<Self> {
         let of_application = || Some(Self::Application(outcome.mistake.as_ref()?.1.place.clone()));
-        match symptom(&outcome.report) {
+        match symptom(outcome) {
             Some(symptom @ Symptom::LostWrite) if may_lose_writes(&outcome.report) => {
                 Some(Self::KnownLimit(symptom))
             }
@@ -47,21 +47,27 @@ fn may_lose_writes(report: &Report) -> bool {
 }
 
 /// A loss within a known limit is considered last, so that it cannot mask a bug in the store.
-fn symptom(report: &Report) -> Option<Symptom> {
+fn symptom(outcome: &Outcome) -> Option<Symptom> {
+    let report = &outcome.report;
+    let is_destroyed = [Exemption::LastCopyDestroyed, Exemption::RolledBack]
+        .iter()
+        .any(|exemption| report.judgement.exemptions.contains_key(exemption));
+    let is_intended = outcome.may_discard_writes && keeps_one_value(report) && !is_destroyed;
     let loss = (!may_lose_writes(report)).then_some(Symptom::LostWrite);
     let guarantees = Guarantee::ALL.map(Symptom::Guarantee);
     let promises = PROMISES.map(|(promise, _)| Symptom::Broken(promise));
-    let ends = [Symptom::Diverged, Symptom::HintsLeft, Symptom::Unfinished, Symptom::LostWrite];
+    let ends = [Symptom::Diverged, Symptom::HintsLeft, Symptom::Unfinished];
     loss.into_iter()
         .chain([Symptom::Broken(Promise::CodecTruth)])
         .chain(guarantees)
         .chain(promises)
         .chain(ends)
+        .chain((!is_intended).then_some(Symptom::LostWrite))
         .find(|symptom| symptom.is_in(report))
 }
 
 pub fn cause(outcome: &Outcome) -> String {
-    let of_store = symptom(&outcome.report).map(|symptom| format!("{}.", symptom.cause(&outcome.report)));
+    let of_store = symptom(outcome).map(|symptom| format!("{}.", symptom.cause(&outcome.report)));
     let of_request = outcome.invalid.as_ref().map(|(name, _)| {
         format!("The test has not checked `{name}`, because it sends an invalid request. If that is intended, use `allow_invalid_requests`.")
     });
@@ -80,10 +86,12 @@ pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
     let exemptions = Vec::from_iter(judgement.exemptions.keys().map(|exemption| exemption.name())).join(", ");
     let checked = judgement.guarantees.iter().filter(|(_, ruling)| ruling.cases() > 0);
     let checked = Vec::from_iter(checked.map(|(guarantee, _)| guarantee.to_string())).join(", ");
-    match symptom(&outcome.report) {
+    match symptom(outcome) {
         Some(Symptom::LostWrite) if may_lose_writes(&outcome.report) => format!(
-            "The fault is in the settings or the scenario: the store lost the write within a known limit ({}). \
-             Its README lists these limits. If the application can tolerate the loss, raise `expect.lost_writes_max` in the scenario.",
+            "The fault is in the settings or the scenario: the store lost the write within a known limit \
+             ({}). Its README lists these limits. In a bucket without siblings, a test with a `check` judges \
+             such losses itself. To tolerate any loss, raise `expect.lost_writes_max` in the scenario; one \
+             with `name = \"hostile\"` changes the default scenarios.",
             if exemptions.is_empty() { Exemption::OneValueBucket.name() } else { &exemptions }
         ),
         Some(_) => "The fault is in the store. Please report it, with this test and its file.".into(),

@@ -4,11 +4,15 @@
 //! the run is repeated with one change, such as a read that also returns an overwritten value. Only changes
 //! that make the failure disappear are reported.
 
+mod listings;
 mod reads;
+mod updates;
 mod writes;
 
 use std::collections::BTreeSet;
 
+use cartwheel_core::ClientOp;
+use cartwheel_core::version::Value;
 use cartwheel_core::{ClientError, Key, UnmetCondition};
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::cause::Cause;
@@ -43,11 +47,18 @@ struct Finding {
     /// Whether this is a plain overwrite. Applications do that on purpose, so it is only reported if there is
     /// no other finding.
     is_ordinary: bool,
+    /// Whether this only shows what the failed visit saw, so that another visit's read may be the cause.
+    is_effect: bool,
 }
 
 impl Finding {
     fn new(key: &Key, sentences: impl IntoIterator<Item = String>) -> Self {
-        Self { key: key.clone(), sentences: sentences.into_iter().collect(), is_ordinary: false }
+        Self {
+            key: key.clone(),
+            sentences: sentences.into_iter().collect(),
+            is_ordinary: false,
+            is_effect: false,
+        }
     }
 }
 
@@ -55,7 +66,8 @@ impl Finding {
 pub fn explain(failed: &Outcome, who: &str, repeat: Repeat<'_>, cause: &mut Cause) {
     let accesses = &failed.story.accesses;
     let inquiry = Inquiry { failed, who, accesses, writes: writes::of(accesses), repeat };
-    let circumstances: Vec<String> = inquiry.crashes().into_iter().chain(inquiry.clocks()).collect();
+    let circumstances: Vec<String> =
+        inquiry.crashes().into_iter().chain(inquiry.pauses()).chain(inquiry.clocks()).collect();
     let (ordinary, mut findings): (Vec<_>, Vec<_>) =
         inquiry.findings().into_iter().partition(|finding| finding.is_ordinary);
     if findings.is_empty() && ordinary.len() == 1 {
@@ -106,9 +118,12 @@ impl<'a> Inquiry<'a> {
 
     fn findings(&self) -> Vec<Finding> {
         let own_reads = self.own_reads();
-        let of_reads = own_reads
-            .iter()
-            .filter_map(|index| self.stale_read(*index).or_else(|| self.wrong_values(*index)));
+        let of_reads = own_reads.iter().filter_map(|index| {
+            self.stale_read(*index)
+                .or_else(|| self.wrong_values(*index))
+                .or_else(|| self.wrong_updates(*index))
+        });
+        let of_reads = of_reads.chain(self.wrong_listing(|listed| listed.who == self.who));
         let mut keys = BTreeSet::new();
         let of_reads: Vec<Finding> = of_reads.filter(|finding| keys.insert(finding.key.clone())).collect();
         // Changing the result of a write changes everything after it, so a run can pass by chance. The reads
@@ -121,10 +136,10 @@ impl<'a> Inquiry<'a> {
         let of_write = (failed.take(SUSPECTS_MAX).find_map(|write| self.unknown_outcome(write)))
             .or_else(|| conditional.take(SUSPECTS_MAX).find_map(|write| self.second_winner(write)));
         let mut findings: Vec<Finding> = of_write.into_iter().chain(of_reads).collect();
-        if findings.is_empty() {
-            findings.extend(
-                self.reads(|read| read.who != self.who).into_iter().find_map(|index| self.stale_read(index)),
-            );
+        if findings.iter().all(|finding| finding.is_effect) {
+            let stale =
+                self.reads(|read| read.who != self.who).into_iter().find_map(|index| self.stale_read(index));
+            findings.extend(stale.or_else(|| self.wrong_listing(|listed| listed.who != self.who)));
         }
         findings
     }
@@ -141,12 +156,9 @@ impl<'a> Inquiry<'a> {
 
     /// Tests whether the failure depends on a write that took effect despite returning an error.
     fn unknown_outcome(&self, write: &Write<'a>) -> Option<Finding> {
-        // The version of a data type only identifies its last update, and a listing identifies no writes at
-        // all.
-        let is_later_read = |read: &Access| read.key == *write.key() && read.at_ns > write.first.at_ns;
-        let may_be_done =
-            write.is_done() || write.first.value().is_none() || self.reads(is_later_read).is_empty();
-        if !may_be_done || !self.passes_without(write, ClientError::Timeout { needed: 2, got: 0 }) {
+        if !write.has_taken_effect()
+            || !self.passes_without(write, ClientError::Timeout { needed: 2, got: 0 })
+        {
             return None;
         }
         let wrote = write.first.in_words();
@@ -155,12 +167,23 @@ impl<'a> Inquiry<'a> {
             [format!("{wrote}, and got an error. But the write took effect, which can happen")],
         );
         let is_retry = |later: &&Write<'_>| {
-            let has_same_value = later.first.value().is_some() && later.first.value() == write.first.value();
-            later.index > write.index
-                && later.first.who == write.first.who
-                && (later.key() == write.key() || has_same_value)
+            let is_same = match (&later.first.op, &write.first.op) {
+                (ClientOp::Put { value, .. }, ClientOp::Put { value: first, .. }) => {
+                    let are_values = ![value, first].contains(&&Value::Tombstone);
+                    if later.key() == write.key() {
+                        are_values || value == first
+                    } else {
+                        are_values && value == first
+                    }
+                }
+                (ClientOp::Update { op, .. }, ClientOp::Update { op: first, .. }) => {
+                    later.key() == write.key() && op == first
+                }
+                _ => false,
+            };
+            later.index > write.index && later.first.who == write.first.who && is_same
         };
-        if let Some(retry) = self.writes.iter().filter(is_retry).find(|retry| retry.is_done()) {
+        if let Some(retry) = self.writes.iter().filter(is_retry).find(|retry| retry.has_taken_effect()) {
             let again = retry.first.in_words();
             finding
                 .sentences
@@ -206,6 +229,15 @@ impl<'a> Inquiry<'a> {
         ))
     }
 
+    fn pauses(&self) -> Option<String> {
+        let latest = self.failed.story.pauses.rchunks(4).next()?.join(", and ");
+        let mut scenario = self.failed.expanded.clone();
+        scenario.app_visit.iter_mut().for_each(|visit| visit.pause = None);
+        let outcome = (self.repeat)(&scenario, Story::default(), Variation::None)?;
+        self.has_passed(&outcome)
+            .then(|| format!("{latest}, as for a garbage collection. Without pauses, the run passes"))
+    }
+
     fn clocks(&self) -> Option<String> {
         let clocks = &self.failed.story.clocks;
         let latest = clocks.rchunks(4).next()?.join(", and ");
@@ -222,7 +254,10 @@ impl<'a> Inquiry<'a> {
         let original = &self.failed.expanded;
         let mut scenario = Scenario { fault: Vec::new(), ..original.clone() };
         scenario.further.clock = FurtherClockKeys::default();
-        scenario.app_visit.iter_mut().for_each(|visit| visit.client = 1);
+        for visit in &mut scenario.app_visit {
+            visit.client = 1;
+            visit.pause = None;
+        }
         scenario.duration =
             Span::from_ns(original.duration.ns() * u64::from(original.workload.clients) + 10_000_000_000);
         let serial = (self.repeat)(&scenario, Story::recording(), Variation::NoCrashes);
@@ -275,8 +310,9 @@ impl<'a> Inquiry<'a> {
             writes().take(SUSPECTS_MAX).find_map(|later| Some(concurrency_in_words(earlier(later)?, later)))
         };
         let failure = || {
-            let failed = writes().find(|write| write.acknowledgement().is_none())?;
-            Some(format!("{}, and got an error", failed.first.in_words()))
+            let failed =
+                writes().find(|write| write.acknowledgement().is_none() && write.has_taken_effect())?;
+            Some(format!("{}, and got an error. But the write took effect", failed.first.in_words()))
         };
         let origin = || {
             Some(format!(

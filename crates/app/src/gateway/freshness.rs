@@ -1,29 +1,89 @@
 //! Detection of stale reads: those that miss a write that was acknowledged before they started.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_core::version::{Expiry, Policy, Value, Version};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::listing::{Entry, Listing, Query, Scan};
+use cartwheel_core::version::{Expiry, Policy, Siblings, Value, Version};
 use cartwheel_core::{Answer, Key};
 
-/// For each key, the acknowledged versions that no other acknowledged version has replaced.
+/// How many of the latest written keys each listing is compared with, which bounds its cost.
+const RECENT_KEYS_MAX: usize = 64;
+
 #[derive(Default)]
-pub struct Acknowledged(BTreeMap<Key, Vec<Version>>);
+pub struct Acknowledged(BTreeMap<Key, Writes>);
+
+#[derive(Default)]
+struct Writes {
+    /// The acknowledged versions that no other acknowledged version has replaced.
+    versions: Vec<Version>,
+    acknowledged_ns: u64,
+    /// The writes that are in flight or have failed, and so may show at any time.
+    unacknowledged: BTreeSet<RequestId>,
+}
 
 impl Acknowledged {
+    pub fn on_sent(&mut self, key: &Key, request: RequestId) {
+        self.0.entry(key.clone()).or_default().unacknowledged.insert(request);
+    }
+
     /// Records the response to a write.
-    pub fn insert(&mut self, key: &Key, answer: &Answer) {
+    pub fn insert(&mut self, key: &Key, answer: &Answer, now_ns: u64) {
         let Some(own) = answer.siblings.versions().iter().find(|version| Some(version.dot) == answer.dot)
         else {
             return;
         };
-        let versions = self.0.entry(key.clone()).or_default();
+        let Writes { versions, acknowledged_ns, unacknowledged } = self.0.entry(key.clone()).or_default();
+        *acknowledged_ns = now_ns;
+        unacknowledged.remove(&own.request);
         versions.retain(|version| !own.past.contains(version.dot));
         versions.push(own.clone());
     }
 
     pub fn of(&self, key: &Key) -> Vec<Version> {
-        self.0.get(key).cloned().unwrap_or_default()
+        self.0.get(key).map(|writes| writes.versions.clone()).unwrap_or_default()
     }
+
+    /// Returns whether a listing shows an old state of a key whose only version was certain when it began.
+    pub fn contradicts(&self, listing: &Listing, began_ns: u64, entries: &[Entry]) -> bool {
+        let settled = self.0.iter().filter(|(_, writes)| {
+            writes.acknowledged_ns <= began_ns
+                && writes.unacknowledged.is_empty()
+                && matches!(&writes.versions[..], [only] if only.expiry == Expiry::NEVER)
+        });
+        let mut recent = Vec::from_iter(settled);
+        recent.sort_by_key(|(_, writes)| Reverse(writes.acknowledged_ns));
+        recent.into_iter().take(RECENT_KEYS_MAX).any(|(key, writes)| {
+            let (shown, wanted) =
+                entries_of(listing, entries, key, &Siblings::from_versions(writes.versions.clone()));
+            shown != wanted
+        })
+    }
+}
+
+/// Returns those of a listing's `entries` that are about `key`, and the ones that it would have for `state`.
+pub fn entries_of(
+    listing: &Listing,
+    entries: &[Entry],
+    key: &Key,
+    state: &Siblings,
+) -> (Vec<Entry>, Vec<Entry>) {
+    const PARTITIONS: u32 = 8;
+    let partitions = [key.token().partition(PARTITIONS)].into();
+    let scan = Scan::new(listing.query.clone(), partitions, listing.after.clone(), u32::MAX);
+    let mut wanted = scan.of([(key, state)].into_iter(), PARTITIONS, cartwheel_riak::index::entries).entries;
+    if listing.limit.is_some_and(|limit| entries.len() >= limit as usize) {
+        wanted.retain(|entry| Some(entry) <= entries.last());
+    }
+    let shown = entries.iter().filter(|entry| match &listing.query {
+        // Other keys can keep a bucket in the list.
+        Query::Buckets { .. } => wanted.contains(entry),
+        Query::Keys { bucket, .. } | Query::Index { bucket, .. } => {
+            entry.key == key.key() && bucket.contains(key)
+        }
+    });
+    (shown.cloned().collect(), wanted)
 }
 
 /// Returns whether `read` contains neither `version` nor anything that replaced it.

@@ -33,11 +33,9 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
     let bucket = |bucket_type: &Option<Bytes>, name: &Bytes| bucket_of(bucket_type.as_deref(), name);
     match Request::read(frame)? {
         Request::Ping => frame::put_bare(out, code::PING_RESP),
-        Request::GetServerInfo => {
-            let node = Some(format!("n{}", node.number).into());
-            let server_version = Some("3.2.3".into());
-            frame::put(out, &RpbGetServerInfoResp { node, server_version });
-        }
+        Request::GetServerInfo => frame::put(out, &server_info(node.number)),
+        Request::CounterGet(request) => frame::put(out, &pb::get_counter(node, &request).await?),
+        Request::CounterUpdate(request) => frame::put(out, &pb::update_counter(node, &request).await?),
         Request::Get(request) => frame::put(out, &pb::get(node, &request).await?),
         Request::Put(request) => frame::put(out, &pb::put(node, *request).await?),
         Request::Del(request) => {
@@ -93,6 +91,10 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
         _ => return Err(Refusal::Unsupported("this message in a simulation")),
     }
     Ok(())
+}
+
+pub fn server_info(node: u32) -> RpbGetServerInfoResp {
+    RpbGetServerInfoResp { node: Some(format!("n{node}").into()), server_version: Some("3.2.3".into()) }
 }
 
 async fn names(node: &SimulatedNode, listing: Listing) -> Result<Vec<Bytes>, Refusal> {

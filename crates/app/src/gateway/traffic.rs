@@ -12,6 +12,8 @@ pub struct Traffic {
     pub contacts: u64,
     pub sibling_reads: u64,
     pub stale_reads: u64,
+    /// The most siblings that a key had when it was read or written.
+    pub siblings_max: u64,
 }
 
 impl Traffic {
@@ -31,6 +33,7 @@ impl AddAssign for Traffic {
         self.contacts += other.contacts;
         self.sibling_reads += other.sibling_reads;
         self.stale_reads += other.stale_reads;
+        self.siblings_max = self.siblings_max.max(other.siblings_max);
         self.writes += other.writes;
         self.answered_writes += other.answered_writes;
     }

@@ -1,11 +1,12 @@
 //! A record of the gets and puts in a run, used to explain failures.
 
 use cartwheel_core::id::RequestId;
+use cartwheel_core::listing::{Entry, Listing, Query};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientOp, Key};
 use cartwheel_sim::internal::application::{AttemptFailure, operation_in_words};
 
-use super::{answer_in_words, value_in_words};
+use super::{answer_in_words, entries_in_words, query_in_words, value_in_words};
 
 /// One attempt of a get or a put.
 #[derive(Clone, Debug)]
@@ -18,6 +19,33 @@ pub struct Access {
     pub op: ClientOp,
     /// `None` if the client got no response.
     pub result: Option<Result<Answer, AttemptFailure>>,
+    /// Whether a disk was found to hold this write, although it was not acknowledged.
+    pub is_stored: bool,
+    /// The data type updates that the answer reflects.
+    pub updates: Vec<RequestId>,
+}
+
+/// A successful listing or index query.
+#[derive(Clone, Debug)]
+pub struct Listed {
+    pub who: String,
+    pub at_ns: u64,
+    pub ended_ns: u64,
+    pub listing: Listing,
+    pub entries: Vec<Entry>,
+}
+
+impl Listed {
+    pub fn in_words(&self) -> String {
+        let verb = if let Query::Index { .. } = self.listing.query { "queried" } else { "listed" };
+        format!(
+            "{} {verb} {} at {:.4} s, and got {}",
+            self.who,
+            query_in_words(&self.listing.query),
+            self.at_ns as f64 / 1e9,
+            entries_in_words(&self.entries)
+        )
+    }
 }
 
 impl Access {

@@ -3,6 +3,7 @@
 mod findings;
 mod github;
 mod junit;
+mod program;
 mod search;
 mod summary;
 mod triage;
@@ -45,16 +46,17 @@ pub struct Args {
     #[command(flatten)]
     swarm: SwarmArgs,
     /// Seeds to run, as FROM..TO (excluding TO) or as a count starting from 0. `fresh` runs new seeds until
-    /// --budget ends, or 100 without it.
-    #[arg(long, default_value = "0..100", value_parser = campaign_seeds)]
-    seeds: Seeds,
+    /// --budget ends, or 100 without it. Defaults to 0..100.
+    #[arg(long, value_parser = campaign_seeds)]
+    seeds: Option<Seeds>,
     /// Only run every Nth seed, starting with the Ith, to split the work across N machines.
     #[arg(long, value_name = "I/N", value_parser = shard)]
     shard: Option<Shard>,
     /// Do not start new seeds after this much time, such as 10m.
     #[arg(long, value_parser = humantime::parse_duration)]
     budget: Option<Duration>,
-    /// Number of threads; does not affect the findings. Defaults to the number of cores.
+    /// Number of threads; does not affect the findings. Defaults to the number of cores, or to one copy of
+    /// your own program.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
     /// Continue after a failure, and group the failing seeds by check and kind of cause.
@@ -107,9 +109,14 @@ pub struct Args {
     /// Print the findings as JSON.
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    program: program::ProgramArgs,
 }
 
 pub fn run(args: &Args) -> CommandResult {
+    if !args.program.command.is_empty() {
+        return program::run(args);
+    }
     let scenario = args.settings.load_any(args.scenario.path())?;
     for (option, is_given) in [("--flaw", args.flaw.is_some()), ("--corpus", args.corpus.is_some())] {
         scenario.iter().filter(|_| is_given).try_for_each(|scenario| refuse_leader(scenario, option))?;
@@ -125,7 +132,7 @@ pub fn run(args: &Args) -> CommandResult {
     warn_if_slow();
     let began = Instant::now();
     let watch = Watch::default();
-    if let Seeds::Fresh(first) = args.seeds {
+    if let Some(Seeds::Fresh(first)) = args.seeds {
         print_progress(&row("seeds", format!("fresh, from {first}")));
     }
     let (mut campaign, totals) = search::search(args, scenario.as_ref(), corpus.as_mut(), &watch);
@@ -147,11 +154,7 @@ pub fn run(args: &Args) -> CommandResult {
             print_progress(&format!("skipped       {cases} {}", reason.name()));
         }
     }
-    if args.github || std::env::var_os("GITHUB_ACTIONS").is_some() {
-        // GitHub reads both streams, whereas programs that parse the results read only standard output.
-        let print: fn(&String) = if args.prints_data() { print_progress } else { print_line };
-        github::annotations(&findings).iter().for_each(print);
-    }
+    args.annotate(&github::annotations(&findings));
     written?;
     if let Some(reason) = findings.nothing_checked().filter(|_| args.prints_data()) {
         print_progress(&reason);
@@ -162,20 +165,30 @@ pub fn run(args: &Args) -> CommandResult {
 impl Args {
     fn seeds(&self) -> Range<u64> {
         match self.seeds {
-            Seeds::Range(ref range) => range.clone(),
-            Seeds::Fresh(first) => first..first + if self.is_endless() { 1 << 40 } else { 100 },
+            None => 0..100,
+            Some(Seeds::Range(ref range)) => range.clone(),
+            Some(Seeds::Fresh(first)) => first..first + if self.is_endless() { 1 << 40 } else { 100 },
         }
     }
 
     /// Returns whether only the budget ends the campaign.
     fn is_endless(&self) -> bool {
-        matches!(self.seeds, Seeds::Fresh(_)) && self.budget.is_some()
+        matches!(self.seeds, Some(Seeds::Fresh(_))) && self.budget.is_some()
     }
 
     /// Returns the arguments that select the scenario of a file, which has the changed settings unless it is the user's.
     fn select(&self, path: &Path) -> String {
         if Some(path) == self.scenario.path() { self.settings.with_path(path) } else { shell_path(path) }
     }
+
+    fn annotate(&self, annotations: &[String]) {
+        if self.github || std::env::var_os("GITHUB_ACTIONS").is_some() {
+            // GitHub reads both streams, whereas programs that parse the results read only standard output.
+            let print: fn(&String) = if self.prints_data() { print_progress } else { print_line };
+            annotations.iter().for_each(print);
+        }
+    }
+
     fn prints_data(&self) -> bool {
         self.json || self.digests
     }

@@ -258,6 +258,9 @@ class Run:
         if oldest and (age_ns := self.scheduler.now_ns - oldest.began_ns) < _VISIT_NS_MAX:
             # Keep the timer short while visits are short, because the run waits for it.
             self.scheduler.after(min(max(age_ns, _WATCH_NS_MIN), _VISIT_NS_MAX - age_ns), self._watch)
+        elif oldest and oldest.name == "check" and self.scheduler.expects_reply():
+            # It may be sleeping until an expiry, which the simulator limits.
+            self.scheduler.after(age_ns, self._watch)
         elif oldest:
             place = places.place(oldest.frames())
             self.session.exceptions[place] = None

@@ -130,6 +130,9 @@ class Scheduler:
         self.steps.append({"sleep": [ticket, delay_ns]})
         return ticket
 
+    def expects_reply(self) -> bool:
+        return bool(self._on_reply)
+
     def sleep(self, delay_ns: int) -> None:
         thread = HERE.thread
         self.after(delay_ns, lambda: self.ready.append(thread))

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_core::Answer;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
+use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_riak::content::Content;
 
@@ -24,7 +25,7 @@ impl<'a> Inquiry<'a> {
         // Keep the original context, so that a subsequent write does not refer to dots that were never
         // issued.
         let answer = Answer { siblings, seen: Some(original.context()), ..original.clone() };
-        let replacement = Replacement { index, result: Ok(answer), after_ns: read.ended_ns - read.at_ns };
+        let replacement = Replacement { index, result: Ok(answer), after_ns: 0 };
         self.passes(Variation::Request(replacement))
     }
 
@@ -65,7 +66,7 @@ impl<'a> Inquiry<'a> {
         let shown = || answer.siblings.versions().iter().map(|version| &version.value);
         let passes_beside = |added: &[&Write<'a>]| {
             let values = shown().chain(added.iter().filter_map(|write| write.first.value()));
-            !added.is_empty() && self.passes_with(index, as_siblings(values, answer))
+            !added.is_empty() && self.passes_with(index, as_siblings(values, answer.context().0.latest()))
         };
         let mut missing: Vec<&Write<'_>> = puts
             .iter()
@@ -82,7 +83,7 @@ impl<'a> Inquiry<'a> {
             return self.finding(read, missing[0], &format!("also returns {}{more}", text_of(missing[0])));
         }
         let passes_alone = |write: &&&Write<'_>| {
-            self.passes_with(index, as_siblings(write.first.value().into_iter(), answer))
+            self.passes_with(index, as_siblings(write.first.value().into_iter(), answer.context().0.latest()))
         };
         // A check can pass with less data even though the key is intact. So require that the write added
         // something that is now missing, or removed something that has reappeared.
@@ -173,16 +174,18 @@ pub fn concurrency_in_words(one: &Write<'_>, other: &Write<'_>) -> String {
     )
 }
 
-/// Builds concurrent versions with the given values, using the timestamp of `like`.
-fn as_siblings<'v>(values: impl Iterator<Item = &'v Value>, like: &Answer) -> Siblings {
+/// Returns a dot that no node has issued.
+pub fn made_up_dot(number: u64) -> Dot {
+    Dot { actor: Actor { node: NodeId(1), store: StoreId(number), boot: 1, sequence: 1 }, counter: 1 }
+}
+
+/// Builds concurrent versions with the given values.
+pub fn as_siblings<'v>(values: impl Iterator<Item = &'v Value>, written_at: WallTime) -> Siblings {
     let versions = values.zip(1..).map(|(value, number)| Version {
-        dot: Dot {
-            actor: Actor { node: NodeId(1), store: StoreId(number), boot: 1, sequence: 1 },
-            counter: 1,
-        },
+        dot: made_up_dot(number),
         past: VersionVector::default(),
         request: RequestId(number.into()),
-        written_at: like.context().0.latest(),
+        written_at,
         value: value.clone(),
         expiry: Expiry::NEVER,
     });

@@ -17,6 +17,7 @@ pub struct Write<'a> {
     pub last: &'a Access,
     /// Whether any attempt failed with an unknown outcome.
     pub is_in_doubt: bool,
+    is_stored: bool,
     /// The versions of this write that appeared in any response.
     pub versions: Vec<&'a Version>,
 }
@@ -33,10 +34,12 @@ pub fn of(accesses: &[Access]) -> Vec<Write<'_>> {
                 first: access,
                 last: access,
                 is_in_doubt: false,
+                is_stored: false,
                 versions: Vec::new(),
             });
         }
         writes[place].last = access;
+        writes[place].is_stored |= access.is_stored;
         writes[place].is_in_doubt |= matches!(
             access.result,
             None | Some(Err(AttemptFailure::Disconnected
@@ -74,6 +77,11 @@ impl Write<'_> {
     /// Returns whether any response showed that this write was applied.
     pub fn is_done(&self) -> bool {
         self.dots().next().is_some()
+    }
+
+    /// Like [`Self::is_done`], but also for a write that only the disks show, so that its dot is unknown.
+    pub fn has_taken_effect(&self) -> bool {
+        self.is_stored || self.is_done()
     }
 
     pub fn is_among(&self, read: &Answer) -> bool {

@@ -22,7 +22,7 @@ pub fn annotations(findings: &Findings<'_>) -> Vec<String> {
 }
 
 /// Formats a GitHub Actions workflow command. In a title, `:` and `,` must be escaped too.
-fn annotation(kind: &str, title: &str, message: &str) -> String {
+pub fn annotation(kind: &str, title: &str, message: &str) -> String {
     let escape = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
     let title = escape(title).replace(':', "%3A").replace(',', "%2C");
     format!("::{kind} title={title}::{}", escape(message))

@@ -1,6 +1,7 @@
 //! JUnit reports of a campaign's findings, for CI systems.
 
 use std::path::Path;
+use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
@@ -8,8 +9,6 @@ use super::findings::{Failure, Findings, Retest};
 use crate::common::files;
 
 pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
-    let mut suite = TestSuite::new("cartwheel fuzz");
-    suite.add_property(("build", cartwheel_sim::BUILD));
     let status = findings.nothing_checked().map_or_else(TestCaseStatus::success, |reason| {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
         status.set_message(reason);
@@ -20,8 +19,37 @@ pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
     if let Some(note) = findings.stop_note() {
         whole.set_system_out(note);
     }
-    suite.add_test_case(whole);
-    suite.add_test_cases(findings.failures.iter().map(|failure| test_case(findings, failure)));
+    write_cases(
+        path,
+        [whole].into_iter().chain(findings.failures.iter().map(|failure| test_case(findings, failure))),
+    )
+}
+
+/// Writes the result of testing a user's program, as one test case.
+pub fn write_for_program(
+    path: &Path,
+    name: &str,
+    result: &Result<cartwheel_app::Summary, Box<cartwheel_app::Failure>>,
+    took: Duration,
+) -> Result<(), String> {
+    let mut case = TestCase::new(name, TestCaseStatus::success());
+    case.set_time(took);
+    match result {
+        Ok(summary) => _ = case.set_system_out(summary.to_string()),
+        Err(failure) => {
+            case.status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+            case.status
+                .set_message(failure.story.lines().next().unwrap_or_default())
+                .set_description(&failure.story);
+        }
+    }
+    write_cases(path, [case])
+}
+
+fn write_cases(path: &Path, cases: impl IntoIterator<Item = TestCase>) -> Result<(), String> {
+    let mut suite = TestSuite::new("cartwheel fuzz");
+    suite.add_property(("build", cartwheel_sim::BUILD));
+    suite.add_test_cases(cases);
     let mut report = Report::new("cartwheel fuzz");
     report.add_test_suite(suite);
     let text = report.to_string().map_err(|error| error.to_string())?;

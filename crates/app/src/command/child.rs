@@ -1,0 +1,97 @@
+//! The program's processes, and what they print.
+
+use std::collections::VecDeque;
+use std::io::{self, Read, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{self, Command, ExitStatus, Stdio};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use super::Options;
+use crate::story::one_line;
+
+pub const PORT_VARIABLE: &str = "CARTWHEEL_FUZZ_PORT";
+const TAIL_BYTES_MAX: usize = 2_000;
+const EXIT_POLL: Duration = Duration::from_millis(10);
+const EXIT_POLLS_MAX: usize = 100;
+
+/// A running program. Dropping it kills its process group.
+pub struct Child {
+    program: process::Child,
+    /// A shell that kills the group when its input closes, which also happens if this process is killed.
+    guard: process::Child,
+    tail: Arc<Mutex<VecDeque<u8>>>,
+}
+
+impl Child {
+    pub fn spawn(options: &Options, port: u16) -> io::Result<Self> {
+        let guard = Command::new("/bin/sh")
+            .args(["-c", "read -r line; kill -KILL 0"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .process_group(0)
+            .spawn()?;
+        let (mut output, writer) = io::pipe()?;
+        let program = Command::new(&options.command[0])
+            .args(&options.command[1..])
+            .env(PORT_VARIABLE, port.to_string())
+            .stdin(Stdio::null())
+            .stdout(writer.try_clone()?)
+            .stderr(writer)
+            .process_group(guard.id().cast_signed())
+            .spawn()?;
+        let child = Self { program, guard, tail: Arc::default() };
+        let tail = Arc::clone(&child.tail);
+        let shows_output = options.shows_output;
+        thread::spawn(move || {
+            let mut buffer = [0; 8_192];
+            while let Ok(count @ 1..) = output.read(&mut buffer) {
+                if shows_output {
+                    _ = io::stderr().write_all(&buffer[..count]);
+                }
+                let mut tail = tail.lock().expect("no thread panics with the lock");
+                tail.extend(&buffer[..count]);
+                let excess = tail.len().saturating_sub(TAIL_BYTES_MAX);
+                tail.drain(..excess);
+            }
+        });
+        Ok(child)
+    }
+
+    pub fn status(&mut self) -> Option<ExitStatus> {
+        self.program.try_wait().ok().flatten()
+    }
+
+    /// Gives the program a second to exit.
+    pub fn await_exit(&mut self) -> Option<ExitStatus> {
+        (0..EXIT_POLLS_MAX).find_map(|_| {
+            thread::sleep(EXIT_POLL);
+            self.status()
+        })
+    }
+
+    /// Returns `message`, followed by the end of the program's output.
+    pub fn with_output(&self, message: &str) -> String {
+        let mut tail = self.tail.lock().expect("no thread panics with the lock");
+        let text = String::from_utf8_lossy(tail.make_contiguous()).replace('\t', "  ");
+        let lines = Vec::from_iter(text.trim_end().lines().map(one_line));
+        if lines.is_empty() {
+            message.into()
+        } else {
+            format!("{message}\n\nIts last output:\n  {}", lines.join("\n  "))
+        }
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        // The program may want to write a coverage report.
+        self.await_exit();
+        _ = self.guard.wait();
+        // It may have left the group.
+        _ = self.program.kill();
+        _ = self.program.wait();
+    }
+}

@@ -1,0 +1,257 @@
+//! The visits of one run of a program.
+
+use std::collections::BTreeMap;
+use std::sync::MutexGuard;
+
+use cartwheel_sim::internal::application::{EPOCH_NS, Ticket};
+use cartwheel_sim::streams::Draws;
+
+use super::Command;
+use super::ports::Call;
+use super::protocol::Line;
+use super::session::{Session, Turn};
+use crate::clocks::Clock;
+use crate::met::Met;
+use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, Reply, Start, Task};
+
+/// The default timeout of Cartwheel's own clients.
+const TIMEOUT_NS: u64 = 30_000_000_000;
+/// A visit that sends this many requests after losing the cluster is taken to retry forever.
+const CUT_OFF_REQUESTS_MAX: u32 = 32;
+/// Bounds a visit that loops while little or no simulated time passes.
+const TURNS_MAX: u32 = 100_000;
+
+pub struct Visits<'a> {
+    command: &'a Command<'a>,
+    session: MutexGuard<'a, Option<Session>>,
+    seed: u64,
+    nodes: Vec<Vec<u32>>,
+    clocks: Vec<Clock>,
+    crashes: f64,
+    now_ns: u64,
+    last_ticket: Ticket,
+    waiting: BTreeMap<Ticket, Visit>,
+    /// How the last visit other than the setup and the check ended.
+    last_ending: Option<Ending>,
+}
+
+struct Visit {
+    task: Task,
+    draws: Draws,
+    turns: u32,
+    requests: u32,
+    /// The request that the visit waits for, or `None` if it sleeps.
+    call: Option<Call>,
+    /// The nodes that have not been tried for that request.
+    nodes_left: Vec<u32>,
+}
+
+impl<'a> Visits<'a> {
+    pub fn new(command: &'a Command<'a>, start: &Start) -> Self {
+        let mut session = command.session.lock().expect("no thread panics with the lock");
+        if session.is_none() && command.breakdown.get().is_none() {
+            match Session::start(command.options) {
+                Ok((started, _)) => *session = Some(started),
+                Err(why) => _ = command.breakdown.set(why),
+            }
+        }
+        session.iter_mut().for_each(|session| session.send("reset"));
+        Self {
+            command,
+            session,
+            seed: start.seed,
+            nodes: start.nodes.clone(),
+            clocks: start.clocks.clone(),
+            crashes: if start.allows_crashes { command.options.crashes } else { 0.0 },
+            now_ns: 0,
+            last_ticket: 0,
+            waiting: BTreeMap::new(),
+            last_ending: None,
+        }
+    }
+
+    fn session(&mut self) -> Result<&mut Session, String> {
+        match self.command.breakdown.get() {
+            Some(why) => Err(why.clone()),
+            None => Ok(self.session.as_mut().expect("the program has started")),
+        }
+    }
+
+    fn wall_ms(&self, task: &Task) -> u64 {
+        let error_ns = if task.id == 0 { 0 } else { self.clocks[task.client].error_ns(self.now_ns) };
+        (EPOCH_NS + self.now_ns).saturating_add_signed(error_ns) / 1_000_000
+    }
+
+    fn begin(&mut self, task: Task) -> Result<Vec<Action>, String> {
+        if task.name == CHECK {
+            self.require_contact()?;
+        }
+        let time = self.wall_ms(&task);
+        let session = self.session()?;
+        let [http, pb] = session.ports_of(task.client)?;
+        // The seed fits a signed 32-bit integer.
+        session.send(&format!("visit {} {} {} {time} {http} {pb}", task.id, task.name, task.seed >> 1));
+        let draws = Draws::from(u64::from(task.seed) << 16 | task.client as u64);
+        self.run(Visit { task, draws, turns: 0, requests: 0, call: None, nodes_left: Vec::new() })
+    }
+
+    /// Refuses to judge a program whose visits may have used a real cluster.
+    fn require_contact(&mut self) -> Result<(), String> {
+        let has_contact = self.session()?.has_contact;
+        let last = match &self.last_ending {
+            Some(_) if has_contact => return Ok(()),
+            None => return Ok(()),
+            Some(Ending::Error(message) | Ending::Failed(Mistake { message, .. })) => {
+                format!(" The last one said: {message}")
+            }
+            Some(_) => String::new(),
+        };
+        Err(format!(
+            "The test has checked nothing: no visit has contacted the ports in its `visit` line. Make sure \
+             that the program does not use real nodes or a proxy.{last}"
+        ))
+    }
+
+    fn on_reply(&mut self, ticket: Ticket, reply: Reply) -> Result<Vec<Action>, String> {
+        let mut visit = self.waiting.remove(&ticket).expect("each ticket gets one reply");
+        let is_refused = matches!(reply, Reply::Refused);
+        if is_refused && !visit.nodes_left.is_empty() {
+            return Ok(vec![self.send(visit)]);
+        }
+        let met = is_refused.then_some(Action::Met { client: visit.task.client, met: Met::Unreachable });
+        self.resume(&mut visit, reply)?;
+        Ok(met.into_iter().chain(self.run(visit)?).collect())
+    }
+
+    fn resume(&mut self, visit: &mut Visit, reply: Reply) -> Result<(), String> {
+        let time = self.wall_ms(&visit.task);
+        match visit.call.take() {
+            Some(call) => _ = call.reply.send(reply),
+            None => self.session()?.send(&format!("wake {} {time}", visit.task.id)),
+        }
+        Ok(())
+    }
+
+    /// Returns the visit's next line, or `None` if it has sent a request instead.
+    fn turn(&mut self, visit: &mut Visit) -> Result<Option<Line>, String> {
+        visit.turns += 1;
+        if visit.turns > TURNS_MAX {
+            return Err(format!(
+                "The program loops: {} has not ended after {TURNS_MAX} requests and lines.",
+                visit.task.label()
+            ));
+        }
+        let others = self.waiting.len();
+        let session = self.session()?;
+        match session.turn(&visit.task, visit.requests, others)? {
+            Turn::Says(line) => Ok(Some(line)),
+            Turn::Sends(call) => {
+                session.has_contact |= visit.task.id > 0;
+                visit.requests += 1;
+                visit.call = Some(call);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Runs `visit` until it waits for the simulator, or ends.
+    fn run(&mut self, mut visit: Visit) -> Result<Vec<Action>, String> {
+        let client = visit.task.client;
+        let mut actions = Vec::new();
+        let ending = loop {
+            match self.turn(&mut visit)? {
+                Some(Line::Note(text)) => actions.push(Action::Note { client, text }),
+                Some(Line::Ok) => break Ending::Done,
+                Some(Line::Error(text)) => break Ending::Error(text),
+                Some(Line::Fail(message)) => {
+                    break Ending::Failed(Mistake {
+                        place: format!("an assertion in `{}`", visit.task.name),
+                        message,
+                    });
+                }
+                Some(Line::Sleep { ms }) => {
+                    actions.push(Action::Sleep(self.wait(visit), ms.saturating_mul(1_000_000)));
+                    return Ok(actions);
+                }
+                None => {
+                    let is_drawn = (visit.draws.below(1_000_000) as f64) < self.crashes * 1e6;
+                    if is_drawn && visit.task.id > 0 && visit.requests > 1 && self.cut_off(&mut visit)? {
+                        break Ending::Crashed;
+                    }
+                    visit.nodes_left.clone_from(&self.nodes[client]);
+                    visit.nodes_left.rotate_left(visit.draws.index(self.nodes[client].len()));
+                    actions.push(self.send(visit));
+                    return Ok(actions);
+                }
+            }
+        };
+        if visit.task.id > 0 {
+            self.last_ending = Some(ending.clone());
+        }
+        if let Ending::Failed(_) = ending {
+            self.require_contact()?;
+        }
+        actions.push(Action::End { client, ending });
+        Ok(actions)
+    }
+
+    fn wait(&mut self, visit: Visit) -> Ticket {
+        self.last_ticket += 1;
+        self.waiting.insert(self.last_ticket, visit);
+        self.last_ticket
+    }
+
+    fn send(&mut self, mut visit: Visit) -> Action {
+        let client = visit.task.client;
+        let node = visit.nodes_left.pop().expect("a node is left");
+        let request = visit.call.as_ref().expect("the visit has sent a request").request.clone();
+        Action::Send { ticket: self.wait(visit), client, node, request, timeout_ns: Some(TIMEOUT_NS) }
+    }
+
+    /// Refuses all further requests of a waiting visit, which to the cluster looks like a crash. Returns `true`
+    /// if the visit has ended, and `false` if it is still retrying.
+    fn cut_off(&mut self, visit: &mut Visit) -> Result<bool, String> {
+        let last_request = visit.requests + CUT_OFF_REQUESTS_MAX;
+        self.resume(visit, Reply::Refused)?;
+        loop {
+            match self.turn(visit)? {
+                Some(Line::Ok | Line::Error(_) | Line::Fail(_)) => return Ok(true),
+                Some(Line::Note(_)) => {}
+                None if visit.requests >= last_request => return Ok(false),
+                Some(Line::Sleep { .. }) | None => self.resume(visit, Reply::Refused)?,
+            }
+        }
+    }
+
+    /// Ends the visits that a failure has interrupted, so that they cannot disturb the next run.
+    fn end_visits(&mut self) -> Result<(), String> {
+        while let Some((_, mut visit)) = self.waiting.pop_first() {
+            if !self.cut_off(&mut visit)? {
+                *self.session = None;
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn break_down(&self, why: &str) -> Mistake {
+        let message =
+            self.command.breakdown.get_or_init(|| format!("{why}\n\nThis happened in seed {}.", self.seed));
+        Mistake { place: "the protocol".into(), message: message.clone() }
+    }
+}
+
+impl Program for Visits<'_> {
+    fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action> {
+        self.now_ns = now_ns;
+        let actions = match event {
+            Event::Begin(task) => self.begin(task),
+            Event::Reply(ticket, reply) => self.on_reply(ticket, reply),
+        };
+        actions.unwrap_or_else(|why| vec![Action::Fail(self.break_down(&why))])
+    }
+
+    fn finish(&mut self) -> Option<Mistake> {
+        self.end_visits().err().map(|why| self.break_down(&why))
+    }
+}

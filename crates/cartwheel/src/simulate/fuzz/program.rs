@@ -1,0 +1,125 @@
+//! `cartwheel fuzz -- COMMAND` tests a user's program against the simulated cluster.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use cartwheel_app::command::{self, DEFAULT_SCENARIO, Options, Owner, Settings};
+use serde_json::json;
+
+use super::{Args, github, junit};
+use crate::common::build::warn_if_slow;
+use crate::common::files;
+use crate::common::output::{CommandResult, print_line, to_json};
+use crate::simulate::scenario;
+
+#[derive(clap::Args)]
+#[command(next_help_heading = "Testing your own program")]
+pub struct ProgramArgs {
+    /// Program to test, in any language; see docs/use/testing-any-language.md.
+    ///
+    /// Without a scenario, each seed generates outages, wrong clocks and bursts of the program's visits.
+    #[arg(last = true, conflicts_with_all = ["swarm", "keep_going", "flaw", "corpus", "digests", "triage", "details", "WhyArgs"])]
+    pub command: Vec<OsString>,
+    /// Probability that a visit is cut off for good before each request but its first, as if it had crashed.
+    #[arg(long, requires = "command", default_value = "0.05", value_name = "P", value_parser = probability)]
+    crashes: f64,
+    /// Real time that a visit may take between two requests; the program gets six times as long to start.
+    #[arg(long, requires = "command", default_value = "10s", value_name = "TIME", value_parser = humantime::parse_duration)]
+    patience: Duration,
+    /// Do not fail if a visit sends a request that nodes reject.
+    #[arg(long, requires = "command")]
+    allow_invalid_requests: bool,
+    /// Copy all that the program prints to standard error.
+    #[arg(long, requires = "command")]
+    show_output: bool,
+    /// Write the failing run as an HTML page.
+    #[arg(long, requires = "command", value_name = "FILE")]
+    report: Option<PathBuf>,
+}
+
+fn probability(text: &str) -> Result<f64, &'static str> {
+    text.parse()
+        .ok()
+        .filter(|value| (0.0..1.0).contains(value))
+        .ok_or("expected a probability below 1, such as 0.1")
+}
+
+pub fn run(args: &Args) -> CommandResult {
+    let program = &args.program;
+    let settings = settings(args)?;
+    for source in settings.sources.iter().chain([&settings.scenario]) {
+        files::protect_input(source, "an input of this test");
+    }
+    args.junit.iter().chain(&program.report).try_for_each(|path| files::prepare(path))?;
+    let options = Options {
+        command: program.command.clone(),
+        // Copies of a program may get in each other's way, so parallel runs are a choice.
+        processes: args.threads.map_or(1, usize::from),
+        crashes: program.crashes,
+        allows_invalid_requests: program.allow_invalid_requests,
+        patience: program.patience,
+        shows_output: program.show_output,
+    };
+    warn_if_slow();
+    let began = Instant::now();
+    let result = command::fuzz(&options, &settings)?;
+    print_line(&match &result {
+        Ok(summary) if args.json => to_json(&json!({ "verdict": "green", "summary": summary })),
+        Err(failure) if args.json => to_json(&json!({ "verdict": "red", "failure": failure })),
+        Ok(summary) => summary.to_string().trim_end().to_owned(),
+        Err(failure) => failure.to_string(),
+    });
+    if let Err(failure) = &result {
+        args.annotate(&[github::annotation("error", &settings.test, &failure.story)]);
+    }
+    if let Some(path) = &args.junit {
+        junit::write_for_program(path, &settings.test, &result, began.elapsed())?;
+    }
+    Ok(ExitCode::from(u8::from(result.is_err())))
+}
+
+fn settings(args: &Args) -> Result<Settings, String> {
+    let path = args.scenario.path().unwrap_or(Path::new(DEFAULT_SCENARIO));
+    let text = if path == DEFAULT_SCENARIO && !path.is_file() {
+        String::new()
+    } else {
+        scenario::read(path)?.to_string()
+    };
+    let changed = (!args.settings.set.is_empty()).then(|| args.settings.apply(path, &text)).transpose()?;
+    let scenario_text = changed.map(|table| table.to_string());
+    // The name must not depend on the working directory.
+    let mut words = Vec::new();
+    let mut sources = Vec::new();
+    for word in args.program.command.iter().map(Path::new) {
+        let source = word.canonicalize().ok();
+        words.push(
+            word.file_name()
+                .or(source.as_deref().and_then(Path::file_name))
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned(),
+        );
+        sources.extend(source);
+    }
+    let name = words.join(" ");
+    let options = format!("{} {}", args.program.crashes, scenario_text.as_ref().unwrap_or(&text));
+    Ok(Settings {
+        scenario: path.into(),
+        scenario_text,
+        seeds: args.seeds(),
+        has_default_seeds: !matches!(args.seeds, Some(super::Seeds::Range(_))),
+        seconds: args.budget.map(|budget| budget.as_secs_f64()),
+        shard: args.shard.map(|shard| (shard.shard, shard.of)),
+        owner: Owner { test: String::new(), application: name.clone(), options },
+        threads: 1,
+        failures: args.failures.clone(),
+        sources,
+        report: args.program.report.clone(),
+        shrink_seconds: args.shrink.as_secs_f64(),
+        test: name,
+        command: std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect(),
+        ..Settings::default()
+    })
+}

@@ -1,0 +1,88 @@
+"""Tests `cartwheel fuzz -- COMMAND` with programs that keep and break its rules."""
+
+import json
+import subprocess
+import sys
+import time
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from cartwheel._command import binary
+
+
+@pytest.fixture(autouse=True)
+def in_empty_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def command(mode, *options):
+    return [binary(), "fuzz", "--seeds=3", *options, "--", sys.executable, Path(__file__).with_name("program.py"), mode]
+
+
+def fuzz(mode, *options, **more):
+    return subprocess.run(command(mode, *options), capture_output=True, text=True, check=False, **more)
+
+
+def wait_until(condition):
+    for _ in range(1200):
+        if condition():
+            return
+        time.sleep(0.05)
+    pytest.fail("waited in vain")
+
+
+def test_a_program_may_print_and_its_check_may_sleep_for_a_day():
+    result = fuzz("correct", "--json", "--threads=2", "--set", "nodes=3")
+    assert result.returncode == 0, result
+    summary = json.loads(result.stdout)["summary"]
+    assert summary["visits"]["check"] == 3 and summary["siblings_max"] > 5
+
+
+@pytest.mark.parametrize(
+    ("mode", "cause"),
+    [
+        ("parallel", "in parallel"),
+        ("impatient", "out of turn"),
+        ("sequential", "its own thread or task"),
+        ("exits", "exited (exit status: 3)"),
+        ("random", "not deterministic"),
+        ("elsewhere", "no visit has contacted the ports"),
+        ("wrong-port", "may be HTTP"),
+    ],
+)
+def test_a_program_that_breaks_a_rule_gets_the_cause_and_no_story(mode, cause):
+    result = fuzz(mode, "--patience=5s")
+    assert result.returncode == 1 and cause in result.stdout, result
+    assert "The fault is" not in result.stdout and not Path("fuzz-failures").exists()
+
+
+def test_a_failure_is_saved_reported_and_replayed_from_another_directory():
+    assert fuzz("fails", "--shrink=1s", "--junit=junit.xml", "--report=run.html").returncode == 1
+    assert "<b>" in ElementTree.parse("junit.xml").find(".//failure").get("message")
+    assert "\\u003cb>" in Path("run.html").read_text()
+    Path("below").mkdir()
+    assert "fails again, with the same digest" in fuzz("fails", cwd="below").stdout
+
+
+def test_a_bad_setting_or_command_is_bad_input():
+    result = fuzz("correct", "--set", "cluster.partitons=8")
+    assert result.returncode == 2 and "partitions" in result.stderr
+    result = subprocess.run([binary(), "fuzz", "--", "true"], capture_output=True, text=True, check=False)
+    assert result.returncode == 2 and "without connecting" in result.stderr
+
+
+def test_no_process_outlives_a_killed_test():
+    def is_gone(pid):
+        try:
+            return Path(f"/proc/{pid}/stat").read_text().split()[2] == "Z"
+        except OSError:
+            return True
+
+    with subprocess.Popen(command("hangs", "--patience=10m")) as process:
+        wait_until(lambda: Path("pid").exists() and Path("pid").read_text())
+        pid = Path("pid").read_text()
+        assert not is_gone(pid)
+        process.kill()
+    wait_until(lambda: is_gone(pid))
