@@ -93,6 +93,8 @@ struct Stream {
     /// The node is one of the first `n` homes of each partition.
     n: u8,
     source: Source,
+    /// The first page started after this entry.
+    start: Option<Entry>,
     /// The next page, if there is one, starts after this entry.
     after: Option<Entry>,
     pending: Option<PendingScan>,
@@ -306,7 +308,7 @@ impl Listings {
         let partitions = &stream.partitions;
         let after = stream.after.as_ref();
         if let Ok(streams) = listing.plan_streams(cx, partitions, after) {
-            listing.streams.extend(streams);
+            streams.into_iter().for_each(|stream| listing.add_stream(stream));
             return self.advance(cx, call);
         }
         let is_final = |one: &Partition, may_answer_later: bool| {
@@ -370,6 +372,23 @@ impl Listings {
 }
 
 impl ActiveListing {
+    /// Adds `stream`, without the partitions that its node already delivers. A partition can be read from two
+    /// homes, so the streams would otherwise double each time that they are replaced.
+    fn add_stream(&mut self, mut stream: Stream) {
+        for other in
+            self.streams.iter().filter(|other| other.node == stream.node && other.start <= stream.start)
+        {
+            let rest = stream
+                .partitions
+                .iter()
+                .filter(|partition| other.partitions.binary_search(partition).is_err());
+            stream.partitions = rest.copied().collect();
+        }
+        if !stream.partitions.is_empty() {
+            self.streams.push(stream);
+        }
+    }
+
     /// Returns streams that read the rest of the listing in these partitions from the available homes that
     /// are least behind.
     fn plan_streams(
@@ -411,6 +430,7 @@ impl ActiveListing {
                 partitions: one.partitions.into(),
                 n,
                 source: Source { entries: VecDeque::new(), is_open: true },
+                start: after.cloned(),
                 after: after.cloned(),
                 pending: None,
             }));

@@ -442,7 +442,10 @@ impl Gossip {
             self.send_digest(cx, node);
         }
         for node in core::mem::take(&mut self.peers_to_greet) {
-            self.send_digest(cx, node);
+            // A serving peer does not answer a digest that equals its own, so the comparison would never end.
+            let is_compared = cx.startup.is_compared_with(cx.env, node);
+            let digest = if is_compared { cx.env.cluster_digest } else { ClusterDigest::default() };
+            self.greet(cx, node, digest);
         }
         let has_recovered = cx.env.recovering.is_empty() && !cx.env.needs_recovery;
         if cx.env.cluster.is_lost(cx.me()) && has_recovered && cx.startup.is_serving() {
@@ -551,7 +554,10 @@ impl Gossip {
     /// Sends `node` the digest of the cluster state. Once this node knows how much its own store contains, it
     /// adds what it remembers of the store of `node`.
     fn send_digest(&self, cx: &mut Cx, node: NodeId) {
-        let digest = cx.env.cluster_digest;
+        self.greet(cx, node, cx.env.cluster_digest);
+    }
+
+    fn greet(&self, cx: &mut Cx, node: NodeId, digest: ClusterDigest) {
         let ready = cx.startup.is_serving();
         let is_lost = cx.env.cluster.is_lost(cx.me());
         let message = match cx.startup.own_mark() {

@@ -52,9 +52,17 @@ impl Startup {
             let fork = find_fork(env, theirs, &theirs.boot_log(env.boot.store));
             fork.is_some_and(|fork| fork.fence.is_some())
         };
+        // On a new disk, the node has learned the ring from peers that may have been stale themselves.
+        let has_new_disk = env.boot.cluster.is_none()
+            && theirs
+                .members
+                .get(&env.config.node)
+                .is_some_and(|own| own.boots.keys().any(|store| *store != env.boot.store));
         theirs.is_gone(env.config.node)
             && env.cluster.is_active(env.config.node)
-            && (self.unreplicated.to_save().is_some() || has_served_unseen())
+            && (self.unreplicated.to_save().is_some()
+                || has_new_disk && self.has_unreplicated_writes()
+                || has_served_unseen())
     }
 
     /// Returns whether the cluster has relied on this node having saved something that its disk lacks: a

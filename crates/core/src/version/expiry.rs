@@ -74,13 +74,18 @@ impl Siblings {
         if !self.next_expiry().is_due(now) {
             return self.clone();
         }
-        self.map(|version| {
+        let state = self.map(|version| {
             if self.expiry_of(version).is_due(now) {
                 Version { value: Value::Tombstone, ..version.clone() }
             } else {
                 version.clone()
             }
-        })
+        });
+        let data_types = |state: &Self| {
+            state.versions().iter().filter(|version| matches!(version.value, Value::DataType(_))).count()
+        };
+        assert!([0, data_types(self)].contains(&data_types(&state)), "a part of a data type expires");
+        state
     }
 
     /// Returns the time at which the first of the values expires.

@@ -235,6 +235,7 @@ impl Oracle {
         self.dots.on_start(node, start);
         self.once_per_request.on_start(node);
         self.ring_converge.on_start(start.store);
+        self.recovery.on_start(snapshot, node.id(), &mut self.findings);
     }
 
     /// Called once `node`'s disk is already in its post-crash state.

@@ -2,7 +2,7 @@
 
 use alloc::sync::Arc;
 
-use super::Gossip;
+use super::{Gossip, MembershipMessage};
 use crate::cx::Cx;
 use crate::flaw::Flaw;
 use crate::id::NodeId;
@@ -111,8 +111,21 @@ impl Gossip {
     pub(super) fn note_state_while_stale(cx: &mut Cx, from: NodeId, theirs: &Cluster) {
         let known = Arc::clone(cx.startup.latest_cluster(cx.env));
         cx.startup.note_state(cx.env, from, theirs);
-        for (node, before, member) in cx.startup.latest_cluster(cx.env).members.changed_since(&known.members)
-        {
+        // A former member may run on a copy of the same age. Members do not contact it, and after a quarantine
+        // this node would take it for a home, and fetch deleted keys from it.
+        let latest = Arc::clone(cx.startup.latest_cluster(cx.env));
+        for node in known.active().filter(|node| latest.is_gone(*node)) {
+            if node != cx.me() {
+                cx.send(
+                    node,
+                    Message::Membership(MembershipMessage::State {
+                        cluster: Arc::clone(&latest),
+                        ready: false,
+                    }),
+                );
+            }
+        }
+        for (node, before, member) in latest.members.changed_since(&known.members) {
             if node != cx.env.config.node
                 && before.is_none_or(|before| before.contact.value != member.contact.value)
             {

@@ -346,6 +346,11 @@ impl ActiveListing {
         mut broken: impl FnMut(Option<&Key>, &str),
     ) {
         let returned: BTreeSet<&Entry> = self.returned.iter().collect();
+        if returned.first().is_some_and(|first| Some(*first) <= self.after.as_ref())
+            || self.limit.is_some_and(|limit| returned.len() > limit as usize)
+        {
+            return broken(None, "has entries outside the requested page");
+        }
         let lacks = |key: &&Key| {
             self.entries(key, terms.get(*key).map(|key_terms| &key_terms.of_all_states))
                 .iter()

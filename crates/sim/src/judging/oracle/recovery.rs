@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cartwheel_check::Skip;
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Partition;
 
 use super::findings::{found, number};
@@ -41,6 +43,21 @@ impl RecoveryOracle {
         self.on_disk_lost(snapshot, node);
         if let (Some(lost), Some(gaps)) = (self.0.get_mut(&node), &snapshot.disk(node).gaps) {
             lost.retain(|partition| gaps.partitions.contains(partition) || before.contains(partition));
+        }
+    }
+
+    /// Treats a start as the node's first if the cluster is still being founded, and all peers have crashed before
+    /// they saved that it had a disk.
+    pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
+        let mut saved = snapshot.processes.iter().filter_map(|process| process.disk.cluster.as_deref());
+        let is_unaware = |cluster: &Cluster| {
+            cluster.id().is_none() && cluster.members.get(&node).is_none_or(|member| member.boots.is_empty())
+        };
+        let is_forgotten = self.0.contains_key(&node)
+            && saved.all(is_unaware)
+            && snapshot.statuses().all(|status| is_unaware(status.cluster()));
+        if findings.skip_if(is_forgotten, Skip::DataLost) {
+            self.0.remove(&node);
         }
     }
 

@@ -86,6 +86,7 @@ fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
         crash: weight(),
         late_link: weight(),
         replace: weight(),
+        read_errors: 2 * weight(),
         losses_after_healing: true,
         every: Span::from_ms(stream.between(500, 1_500)),
         lasts: Span::from_ms(stream.between(50, 500)),

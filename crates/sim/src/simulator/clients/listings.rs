@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::id::CallId;
-use cartwheel_core::listing::{Listing, ListingOp, ListingReply, ListingRequest, Part, Query, Span};
+use cartwheel_core::listing::{Entry, Listing, ListingOp, ListingReply, ListingRequest, Part, Query, Span};
 
 use crate::internal::{Counter, Scenario};
 use crate::node_index::NodeIndex;
@@ -25,6 +25,8 @@ const PART_NS: u64 = 3_000_000;
 #[derive(Debug, Default)]
 pub(crate) struct Listings {
     begun: u64,
+    /// An entry of the latest result, from which a later listing continues.
+    cursor: Option<Entry>,
     /// The listings in progress, each with its node and that node's start count.
     running: BTreeMap<CallId, (NodeIndex, u32)>,
     /// The listings after convergence, or `None` until the cluster has converged.
@@ -60,7 +62,12 @@ impl Listings {
         self.begun += 1;
         nodes[node].node.as_ref()?;
         self.running.insert(call, (node, nodes[node].starts));
-        let listing = Listing { query, after: None, limit: None, timeout: None };
+        let mut listing = Listing { query, after: None, limit: None, timeout: None };
+        // Two listings in five ask for a page. The final ones are compared with all keys.
+        if self.final_round.is_none() && self.begun % 5 >= 3 {
+            listing.after.clone_from(&self.cursor);
+            listing.limit = Some(1 + self.begun as u32 % 7);
+        }
         Some(ListingRequest { call, op: ListingOp::Begin(Box::new(listing)) })
     }
 
@@ -70,6 +77,11 @@ impl Listings {
             && round.call == Some(reply.call)
         {
             round.names.extend(part.entries.iter().map(|entry| entry.key.clone()));
+        }
+        if let Ok(Part { entries, .. }) = &reply.result
+            && entries.len() > 1
+        {
+            self.cursor = Some(entries[entries.len() / 3].clone());
         }
         match &reply.result {
             Ok(Part { is_last: false, .. }) => {
