@@ -25,7 +25,7 @@ public class Shop {
             int status = send("POST", sales, "1", "X-Cartwheel-Request-Id", requestId).statusCode();
             return status < 500 ? status : send("POST", sales, "1", "X-Cartwheel-Request-Id", requestId).statusCode();
         }
-        var read = send("GET", cart, "", "Accept", "multipart/mixed, */*");
+        var read = send("GET", cart, "", "Accept", "multipart/mixed, */*;q=0.5");
         if (read.statusCode() >= 500) return read.statusCode();
         var items = new TreeSet<>(Set.of(id));
         var siblings = Pattern.compile("\\[(.*)]").matcher(read.body()).results();

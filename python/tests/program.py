@@ -55,6 +55,9 @@ def visit(number, port):
             os._exit(3)
         case "random":
             status(send(port, body=os.urandom(8).hex()))
+        case "typo" if status(send(port)) == 204:
+            say(f"error {number} no such function")
+            return
         case "elsewhere":
             pass
         case _:

@@ -66,6 +66,22 @@ def test_a_failure_is_saved_reported_and_replayed_from_another_directory():
     assert "fails again, with the same digest" in fuzz("fails", cwd="below").stdout
 
 
+def test_an_error_needs_a_failed_request():
+    assert "no failed request explains: no such function" in fuzz("typo", "--shrink=0s").stdout
+
+
+def test_an_empty_shard_has_checked_nothing():
+    result = fuzz("correct", "--shard=4/4")
+    assert result.returncode == 1 and "no seed" in result.stdout
+
+
+def test_a_stopped_test_writes_its_report():
+    with subprocess.Popen(command("hangs", "--patience=10m", "--junit=junit.xml")) as process:
+        wait_until(Path("pid").exists)
+        process.terminate()
+    assert process.returncode < 0 and "was stopped" in Path("junit.xml").read_text()
+
+
 def test_a_bad_setting_or_command_is_bad_input():
     result = fuzz("correct", "--set", "cluster.partitons=8")
     assert result.returncode == 2 and "partitions" in result.stderr

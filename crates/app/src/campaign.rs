@@ -340,7 +340,8 @@ impl<'a> Campaign<'a> {
             summary.add(outcome);
             self.progress.set(format!("{}{goal} seeds", summary.seeds));
         };
-        let queue = Mutex::new(Seeds::new(seeds.take_while(|_| !plan.is_over())));
+        let queue =
+            Mutex::new(Seeds::new(seeds.take_while(|_| !plan.is_over() && !self.subject.is_stopped())));
         let queue = || queue.lock().expect("no thread panics with the lock");
         let work = |subject: &dyn Subject, runner| {
             for seed in std::iter::from_fn(|| queue().take(runner)) {
@@ -388,7 +389,8 @@ impl<'a> Campaign<'a> {
         };
         let began = Instant::now();
         let budget = Duration::try_from_secs_f64(self.settings.shrink_seconds).unwrap_or(Duration::MAX);
-        let may_continue = || began.elapsed() < budget && self.subject.breakdown().is_none();
+        let may_continue =
+            || began.elapsed() < budget && !self.subject.is_stopped() && self.subject.breakdown().is_none();
         let (small, runs) =
             application::shrink(first.expanded.clone(), first.report.clone(), &mut trial, &may_continue);
         let outcome = match self.run_twice(&small, small.seed.unwrap_or(seed)) {
@@ -520,7 +522,7 @@ impl<'a> Campaign<'a> {
             cause.say(format!("{who} fails at {}", outcome.story.place.as_ref().unwrap_or(&mistake.place)));
             let end = Instant::now() + WHY_TIME_MAX;
             let repeat = |scenario: &Scenario, story, variation| {
-                (Instant::now() < end)
+                (Instant::now() < end && !self.subject.is_stopped())
                     .then(|| self.run_in(self.subject, scenario, report.seed, (story, variation)))
             };
             if outcome.invalid.is_none() {
@@ -529,8 +531,11 @@ impl<'a> Campaign<'a> {
         }
         // Limit the time: an application can be slow, and shrinking may have stopped early.
         let end = Instant::now() + WHY_TIME_MAX;
-        let effort =
-            Effort { seeds: None, threads: self.settings.threads, may_continue: &|| Instant::now() < end };
+        let effort = Effort {
+            seeds: None,
+            threads: self.settings.threads,
+            may_continue: &|| Instant::now() < end && !self.subject.is_stopped(),
+        };
         let fails = |scenario: &Scenario, seed| Kind::of(&self.run(scenario, seed, Story::default())) == kind;
         Suspects { scenario, events: report.events, fails: &fails, loses_write: false, effort: &effort }
             .ask(&mut cause);

@@ -34,6 +34,8 @@ pub struct Options {
     /// How long a visit may take between two requests, in real time.
     pub patience: Duration,
     pub shows_output: bool,
+    /// Returns whether the user has asked to stop.
+    pub is_stopped: fn() -> bool,
 }
 
 struct Command<'a> {
@@ -60,7 +62,12 @@ pub fn fuzz(options: &Options, settings: &Settings) -> Result<Result<Summary, Bo
     let workers = (1..options.processes).map(|_| copy(None)).collect();
     let command = Command { workers, ..copy(Some(session)) };
     campaign::validate(&command, settings)?;
-    let result = campaign::fuzz(&command, settings);
+    let result = match campaign::fuzz(&command, settings) {
+        Ok(summary) if summary.seeds == 0 => {
+            Err(String::from("The test has checked nothing: this shard has no seed.").into())
+        }
+        result => result,
+    };
     Ok(command.breakdown().map_or(result, |why| Err(why.into())))
 }
 
@@ -81,6 +88,10 @@ impl Subject for Command<'_> {
 
     fn workers(&self) -> Vec<&dyn Subject> {
         self.workers.iter().map(|worker| worker as _).collect()
+    }
+
+    fn is_stopped(&self) -> bool {
+        (self.options.is_stopped)()
     }
 
     fn breakdown(&self) -> Option<String> {

@@ -323,7 +323,7 @@ impl<'a> Gateway<'a> {
         let Step { request, key, op, timeout, is_get_for_write } = step;
         let served = self.requests.get_mut(&ticket)?;
         let Served { client, node, .. } = *served;
-        story.begin_execution(cluster.now_ns(), (ticket, client, node), request, &key, &op);
+        story.begin_execution(cluster, (ticket, client, node), request, &key, &op);
         if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
             self.first_invalid.get_or_insert(InvalidRequest { ticket, client, why });
         }

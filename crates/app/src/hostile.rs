@@ -216,7 +216,7 @@ mod tests {
     fn each_seed_has_a_valid_scenario_whatever_the_names_of_the_visits() {
         let names = ["add".to_owned(), "it's \"odd\"\n\x7f\u{1f600}".to_owned()];
         for seed in 0..100 {
-            let drawn = scenario(seed, &names, 0);
+            let drawn = scenario(seed, &names, 0, &Table::new()).unwrap();
             assert!(
                 drawn.app_visit.iter().all(|visit| names.contains(&visit.name) && visit.at < drawn.duration)
             );

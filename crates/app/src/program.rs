@@ -66,6 +66,11 @@ pub trait Subject: Sync {
         false
     }
 
+    /// Returns whether the campaign should end as if its time had run out.
+    fn is_stopped(&self) -> bool {
+        false
+    }
+
     /// Returns why the application can no longer be simulated. No result means anything from then on.
     fn breakdown(&self) -> Option<String> {
         None

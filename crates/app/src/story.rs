@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query};
-use cartwheel_core::version::{Context, Value};
+use cartwheel_core::version::{Context, Policy, Value};
 use cartwheel_core::{Answer, ClientOp, Key, Quorum};
 use cartwheel_riak::content::Content;
 use cartwheel_sim::internal::application::{AttemptFailure, Cluster, Ticket, operation_in_words};
@@ -114,7 +114,7 @@ impl Story {
 
     pub fn begin_execution(
         &mut self,
-        at_ns: u64,
+        cluster: &Cluster<'_, '_>,
         place: (Ticket, usize, u32),
         id: RequestId,
         key: &Key,
@@ -123,6 +123,7 @@ impl Story {
         if !self.is_recorded {
             return;
         }
+        let at_ns = cluster.now_ns();
         let text = match op {
             ClientOp::Get(_) => format!("reads {key}"),
             ClientOp::Merge { .. } => format!("imports {key}"),
@@ -145,6 +146,9 @@ impl Story {
             op: op.clone(),
             result: None,
             is_stored: false,
+            keeps_one_value: cluster
+                .status(place.2)
+                .is_some_and(|status| status.effective_props_of_key(key).policy != Policy::KeepSiblings),
             updates: Vec::new(),
         });
         self.begin_request(at_ns, place, &(text + &options_in_words(op)), (Some(id), Some(op.clone())));

@@ -17,7 +17,7 @@ type shop struct {
 }
 
 func (s *shop) add(id, node string) error {
-	siblings, context, err := send("GET", node+cart, "", http.Header{"Accept": {"multipart/mixed, */*"}})
+	siblings, context, err := send("GET", node+cart, "", http.Header{"Accept": {"multipart/mixed, */*;q=0.5"}})
 	if err != nil {
 		return err
 	} else if s.mistake == "first-sibling" {
@@ -46,7 +46,7 @@ func (s *shop) sell(id, node string) (err error) {
 }
 
 func (s *shop) check(_, node string) error {
-	siblings, _, err := send("GET", node+cart, "", http.Header{"Accept": {"multipart/mixed, */*"}})
+	siblings, _, err := send("GET", node+cart, "", http.Header{"Accept": {"multipart/mixed, */*;q=0.5"}})
 	for _, item := range s.added {
 		if !strings.Contains(must(siblings, err), item) {
 			panic("an item is lost")

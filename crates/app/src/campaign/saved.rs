@@ -38,7 +38,7 @@ impl Owner {
         };
         (differs(TEST, &self.test) && self.as_named_in(text).is_none()
             || differs(APPLICATION, &self.application))
-        .then(|| format!("{} ({})", field(TEST), field(APPLICATION)))
+        .then(|| format!("{} ({})", field(TEST), field(APPLICATION)).trim_start().into())
     }
 
     /// Returns this owner with the test name in `text`, if that has the same path from another directory.

@@ -137,7 +137,7 @@ impl Port {
                 code::PING_REQ => frame::put_bare(&mut out, code::PING_RESP),
                 code::SET_CLIENT_ID_REQ => frame::put_bare(&mut out, code::SET_CLIENT_ID_RESP),
                 code::GET_CLIENT_ID_REQ => {
-                    frame::put(&mut out, &RpbGetClientIdResp { client_id: vec![0; 4].into() })
+                    frame::put(&mut out, &RpbGetClientIdResp { client_id: vec![0; 4].into() });
                 }
                 code::GET_SERVER_INFO_REQ => frame::put(&mut out, &crate::gateway::server_info(1)),
                 _ => match self.ask(Request::Frame(request.freeze())).await? {

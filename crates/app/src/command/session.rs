@@ -22,6 +22,7 @@ use crate::story::one_line;
 /// A program may compile itself when it starts, so it gets this multiple of the usual time.
 const START_FACTOR: u32 = 6;
 const LINE_BYTES_MAX: u64 = 1 << 20;
+const STOP_POLL: Duration = Duration::from_secs(1);
 const ARRIVALS_MAX: usize = 64;
 /// How long to look out for a parallel request, the first few times that a visit gets to each of its steps.
 const LOOKOUT: Duration = Duration::from_millis(25);
@@ -38,6 +39,7 @@ pub struct Session {
     arrivals: mpsc::Receiver<Arrival>,
     ports: Vec<[u16; 2]>,
     patience: Duration,
+    is_stopped: fn() -> bool,
     /// How often each step of each visit has been reached.
     lookouts: BTreeMap<(String, u32), u32>,
     /// Whether a visit other than the setup and the check has ever sent a request.
@@ -61,8 +63,7 @@ impl Session {
         let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).map_err(cannot_start)?;
         let port = listener.local_addr().map_err(cannot_start)?.port();
         let mut child = Child::spawn(options, port).map_err(cannot_start)?;
-        let start_time = options.patience.saturating_mul(START_FACTOR);
-        let stream = runtime.block_on(accept(&listener, &mut child, start_time))?;
+        let stream = runtime.block_on(accept(&listener, &mut child, options))?;
         stream.set_nodelay(true).map_err(cannot_start)?;
         let (lines, control) = stream.into_split();
         let (sender, arrivals) = mpsc::channel(ARRIVALS_MAX);
@@ -73,6 +74,7 @@ impl Session {
             arrivals,
             ports: Vec::new(),
             patience: options.patience,
+            is_stopped: options.is_stopped,
             lookouts: BTreeMap::new(),
             has_contact: false,
             runtime,
@@ -113,6 +115,9 @@ impl Session {
             },
             Some(other) => return Err(self.complaint(other)),
             None if self.child.status().is_some() => return Err(self.complaint(Arrival::Closed)),
+            None if (self.is_stopped)() => {
+                return Err(format!("The test was stopped while it waited for {}.", task.label()));
+            }
             None => return Err(self.hang(task, others)),
         };
         let times = self.lookouts.entry((task.name.clone(), requests.min(LOOKOUT_STEPS_MAX))).or_default();
@@ -123,7 +128,15 @@ impl Session {
     }
 
     fn receive(&mut self, within: Duration) -> Option<Arrival> {
-        self.runtime.block_on(async { timeout(within, self.arrivals.recv()).await.ok().flatten() })
+        let began = Instant::now();
+        loop {
+            match self.runtime.block_on(async { timeout(within.min(STOP_POLL), self.arrivals.recv()).await })
+            {
+                Ok(arrival) => return arrival,
+                Err(_) if began.elapsed() >= within || (self.is_stopped)() => return None,
+                Err(_) => {}
+            }
+        }
     }
 
     fn hang(&self, task: &Task, others: usize) -> String {
@@ -134,7 +147,7 @@ impl Session {
             "Flush each line, and use `sleep` instead of a real timer."
         };
         self.child.with_output(&format!(
-            "The program hangs: {} has neither sent a request nor ended for {:?}. {advice} If it is just \
+            "The program hangs: {} has neither ended nor sent more than pings for {:?}. {advice} If it is just \
              slow, raise --patience.",
             task.label(),
             self.patience
@@ -170,7 +183,8 @@ impl Session {
     }
 }
 
-async fn accept(listener: &TcpListener, child: &mut Child, limit: Duration) -> Result<TcpStream, String> {
+async fn accept(listener: &TcpListener, child: &mut Child, options: &Options) -> Result<TcpStream, String> {
+    let limit = options.patience.saturating_mul(START_FACTOR);
     let began = Instant::now();
     let how = loop {
         let status = child.status();
@@ -179,6 +193,7 @@ async fn accept(listener: &TcpListener, child: &mut Child, limit: Duration) -> R
         }
         match status {
             Some(status) => break format!("exited ({status})"),
+            None if (options.is_stopped)() => break "been stopped".into(),
             None if began.elapsed() > limit => break format!("run for {limit:?}"),
             None => {}
         }

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::MutexGuard;
 
+use cartwheel_riak::pb::code;
 use cartwheel_sim::internal::application::{EPOCH_NS, Ticket};
 use cartwheel_sim::streams::Draws;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, StatusCode};
 
 use super::Command;
 use super::ports::Call;
@@ -19,7 +22,9 @@ const TIMEOUT_NS: u64 = 30_000_000_000;
 /// A visit that sends this many requests after losing the cluster is taken to retry forever.
 const CUT_OFF_REQUESTS_MAX: u32 = 32;
 /// Bounds a visit that loops while little or no simulated time passes.
-const TURNS_MAX: u32 = 100_000;
+const TURNS_MAX: u32 = 10_000;
+/// The setup and the check may go through many keys.
+const SETUP_TURNS_MAX: u32 = 100_000;
 
 pub struct Visits<'a> {
     command: &'a Command<'a>,
@@ -40,6 +45,7 @@ struct Visit {
     draws: Draws,
     turns: u32,
     requests: u32,
+    has_failed_request: bool,
     /// The request that the visit waits for, or `None` if it sleeps.
     call: Option<Call>,
     /// The nodes that have not been tried for that request.
@@ -92,7 +98,15 @@ impl<'a> Visits<'a> {
         // The seed fits a signed 32-bit integer.
         session.send(&format!("visit {} {} {} {time} {http} {pb}", task.id, task.name, task.seed >> 1));
         let draws = Draws::from(u64::from(task.seed) << 16 | task.client as u64);
-        self.run(Visit { task, draws, turns: 0, requests: 0, call: None, nodes_left: Vec::new() })
+        self.run(Visit {
+            task,
+            draws,
+            turns: 0,
+            requests: 0,
+            has_failed_request: false,
+            call: None,
+            nodes_left: Vec::new(),
+        })
     }
 
     /// Refuses to judge a program whose visits may have used a real cluster.
@@ -119,14 +133,18 @@ impl<'a> Visits<'a> {
             return Ok(vec![self.send(visit)]);
         }
         let met = is_refused.then_some(Action::Met { client: visit.task.client, met: Met::Unreachable });
+        let note = withheld(&reply).map(|text| Action::Note { client: visit.task.client, text: text.into() });
         self.resume(&mut visit, reply)?;
-        Ok(met.into_iter().chain(self.run(visit)?).collect())
+        Ok(met.into_iter().chain(note).chain(self.run(visit)?).collect())
     }
 
     fn resume(&mut self, visit: &mut Visit, reply: Reply) -> Result<(), String> {
         let time = self.wall_ms(&visit.task);
         match visit.call.take() {
-            Some(call) => _ = call.reply.send(reply),
+            Some(call) => {
+                visit.has_failed_request |= is_failure(&reply);
+                _ = call.reply.send(reply);
+            }
             None => self.session()?.send(&format!("wake {} {time}", visit.task.id)),
         }
         Ok(())
@@ -135,9 +153,10 @@ impl<'a> Visits<'a> {
     /// Returns the visit's next line, or `None` if it has sent a request instead.
     fn turn(&mut self, visit: &mut Visit) -> Result<Option<Line>, String> {
         visit.turns += 1;
-        if visit.turns > TURNS_MAX {
+        let turns_max = if visit.task.id == 0 { SETUP_TURNS_MAX } else { TURNS_MAX };
+        if visit.turns > turns_max {
             return Err(format!(
-                "The program loops: {} has not ended after {TURNS_MAX} requests and lines.",
+                "The program loops: {} has not ended after {turns_max} requests and lines.",
                 visit.task.label()
             ));
         }
@@ -162,7 +181,13 @@ impl<'a> Visits<'a> {
             match self.turn(&mut visit)? {
                 Some(Line::Note(text)) => actions.push(Action::Note { client, text }),
                 Some(Line::Ok) => break Ending::Done,
-                Some(Line::Error(text)) => break Ending::Error(text),
+                Some(Line::Error(text)) if visit.has_failed_request => break Ending::Error(text),
+                Some(Line::Error(message)) => {
+                    break Ending::Failed(Mistake {
+                        place: "an error that no failed request explains".into(),
+                        message,
+                    });
+                }
                 Some(Line::Fail(message)) => {
                     break Ending::Failed(Mistake {
                         place: format!("an assertion in `{}`", visit.task.name),
@@ -253,5 +278,29 @@ impl Program for Visits<'_> {
 
     fn finish(&mut self) -> Option<Mistake> {
         self.end_visits().err().map(|why| self.break_down(&why))
+    }
+}
+
+/// Returns whether `reply` is an error. A 406 is not, because only the program can cause it.
+fn is_failure(reply: &Reply) -> bool {
+    match reply {
+        Reply::Http(response) => matches!(response.status().as_u16(), 400..=405 | 407..),
+        Reply::Frames(frames) => frames.get(size_of::<u32>()) == Some(&code::ERROR_RESP),
+        _ => true,
+    }
+}
+
+/// Describes a response that lacks the values which the story shows for its read.
+fn withheld(reply: &Reply) -> Option<&'static str> {
+    let Reply::Http(response) = reply else { return None };
+    let content_type = response.headers().get(CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
+    match response.status() {
+        StatusCode::NOT_ACCEPTABLE => {
+            Some("the response is a 406 without the value; send `Accept: multipart/mixed, */*;q=0.5`")
+        }
+        StatusCode::MULTIPLE_CHOICES if !content_type.starts_with(b"multipart") => Some(
+            "the response has only the siblings' tags; `Accept: multipart/mixed, */*;q=0.5` gets the values",
+        ),
+        _ => None,
     }
 }

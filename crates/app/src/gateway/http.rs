@@ -16,13 +16,15 @@ pub async fn serve(node: &SimulatedNode, request: Request<Bytes>) -> Response {
     if request.headers().len() > HEADERS_MAX || head_bytes(&request) > HEADER_BYTES_MAX {
         return malformed(node, StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE);
     }
+    let method = request.method().clone();
+    let uri = request.uri().clone();
     let response = respond(node, request).await.unwrap_or_else(|refusal| refused(&refusal));
     let status = response.status();
     let outcomes =
         [StatusCode::NOT_MODIFIED, StatusCode::PRECONDITION_FAILED, StatusCode::SERVICE_UNAVAILABLE];
     if !status.is_success() && !outcomes.contains(&status) {
         node.note_refusal(|| match String::from_utf8_lossy(response.body()).trim() {
-            page if page.starts_with('<') => status.to_string(),
+            page if page.starts_with('<') || page.is_empty() => format!("{status}: {method} {}", uri.path()),
             text => format!("{status}: {text}"),
         });
     }

@@ -21,6 +21,7 @@ pub struct Access {
     pub result: Option<Result<Answer, AttemptFailure>>,
     /// Whether a disk was found to hold this write, although it was not acknowledged.
     pub is_stored: bool,
+    pub keeps_one_value: bool,
     /// The data type updates that the answer reflects.
     pub updates: Vec<RequestId>,
 }

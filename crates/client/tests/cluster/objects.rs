@@ -151,6 +151,9 @@ async fn an_update_keeps_metadata_only_on_request() {
         sessions.clone().keep_metadata(keep).update_json("k", sum).await.expect("written");
         let object = sessions.get("k").await.expect("read");
         let content = object.values().next().expect("a value");
-        assert_eq!((content.indexes().count(), content.metas().count(), content.expires().is_some()), expected);
+        assert_eq!(
+            (content.indexes().count(), content.metas().count(), content.expires().is_some()),
+            expected
+        );
     }
 }

@@ -64,12 +64,12 @@ impl Inquiry<'_> {
                 later.first.in_words()
             )
         } else if let Some(other) = others().find(|other| other.is_concurrent_with(write)) {
-            format!("{}. A query can match any sibling", concurrency_in_words(other, write))
+            format!("{}. A query matches every value that is kept", concurrency_in_words(other, write))
         } else if write.versions.iter().any(|version| version.expiry != Expiry::NEVER) {
             format!("{wrote}, with a time to live. It had expired, or the result was stale")
         } else {
             format!(
-                "That result was stale, which a query can be at any quorum: {wrote}, which was acknowledged before the query began"
+                "That result was stale, as any query can be: {wrote}, which was acknowledged before the query began"
             )
         }
     }

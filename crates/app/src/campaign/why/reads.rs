@@ -168,9 +168,14 @@ impl<'a> Inquiry<'a> {
 
 pub fn concurrency_in_words(one: &Write<'_>, other: &Write<'_>) -> String {
     format!(
-        "{}, and {}. Neither had read the other's value, so the store kept both as siblings",
+        "{}, and {}. Neither had read the other's value, {}",
         one.first.in_words(),
-        other.first.in_words()
+        other.first.in_words(),
+        if one.last.keeps_one_value || other.last.keeps_one_value {
+            "and this bucket shows only one"
+        } else {
+            "so the store kept both as siblings"
+        }
     )
 }
 

@@ -38,10 +38,15 @@ impl Inquiry<'_> {
                 as_siblings([&Value::DataType(Arc::new(other))].into_iter(), answer.context().0.latest());
             (words != value && self.passes_with(index, siblings)).then_some(words)
         };
+        // A visit that went on after a missing update may have relied on it, so such updates are tried first.
+        let mut suspects = all.clone();
+        suspects.sort_by_key(|write| {
+            !is_included(write) && included.iter().any(|other| other.first.who == write.first.who)
+        });
         let mut missing = None;
         let wanted =
             passes(&|write| is_included(write) && write.acknowledgement().is_some()).or_else(|| {
-                all.iter().rev().take(SUSPECTS_MAX).find_map(|toggled| {
+                suspects.iter().rev().take(SUSPECTS_MAX).find_map(|toggled| {
                     missing = Some(*toggled).filter(|write| !is_included(write));
                     passes(&|write| is_included(write) != (write.index == toggled.index))
                 })

@@ -55,7 +55,9 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode, String> {
     }
     // The files also include replaced tables that a reader still holds, and the output of the next merge.
     let [before, after] = [before, now].map(|disk| HumanBytes(disk.data_bytes.unwrap_or(disk.store_bytes)));
-    print_result(json, &now, |_| format!("compacted the store of {node} from {before} to {after}"))
+    print_result(json, &now, |_| {
+        format!("compacted the store of {node} from {before} to {after}, without its journal")
+    })
 }
 
 /// A scrub or compaction that has ended.

@@ -12,7 +12,7 @@ use super::{Args, github, junit};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
 use crate::common::output::{CommandResult, print_line, to_json};
-use crate::simulate::scenario;
+use crate::simulate::{scenario, watch};
 
 #[derive(clap::Args)]
 #[command(next_help_heading = "Testing your own program")]
@@ -61,7 +61,9 @@ pub fn run(args: &Args) -> CommandResult {
         allows_invalid_requests: program.allow_invalid_requests,
         patience: program.patience,
         shows_output: program.show_output,
+        is_stopped: || watch::signal().is_some(),
     };
+    watch::catch_signals()?;
     warn_if_slow();
     let began = Instant::now();
     let result = command::fuzz(&options, &settings)?;
