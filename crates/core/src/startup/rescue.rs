@@ -16,12 +16,11 @@ mod order;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::RangeInclusive;
 
 use self::order::RescueOrder;
 use crate::compat::rescued_write;
 use crate::cx::Cx;
-use crate::id::{NodeId, OpId, StoreId};
+use crate::id::{NodeId, OpId};
 use crate::internal::{Message, StorageOp};
 use crate::invariants::Inspection;
 use crate::key::Key;
@@ -45,6 +44,8 @@ pub(crate) struct Rescue {
     /// The next page of the current part starts after this key.
     after: Option<Key>,
     step: Step,
+    /// The versions that this boot had imported when the pass started.
+    imported: BTreeSet<Dot>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -81,6 +82,7 @@ impl Rescue {
             let partitions = (0..order.cluster.ring.partitions()).map(Partition).map(Part::Partition);
             let hints = cx.env.hint_totals.totals().into_iter().map(|(home, _)| Part::Hints(home));
             self.parts = partitions.chain(hints).collect();
+            self.imported = cx.startup.imported_dots();
             self.after = None;
         }
         let after = self.after.clone();
@@ -126,7 +128,11 @@ impl Rescue {
                 || (order.has_single_homes && [&order.cluster, &cx.env.cluster].into_iter().any(is_single));
             let siblings = match first_boot {
                 _ if needs_all_versions => siblings,
-                Some(first) => new_versions(&siblings, cx.env.boot.store, &(first..=cx.env.boot.number)),
+                Some(first) => new_versions(&siblings, |dot| {
+                    let is_own = dot.actor.store == cx.env.boot.store
+                        && (first..=cx.env.boot.number).contains(&dot.actor.boot);
+                    is_own || self.imported.contains(dot)
+                }),
                 None => continue,
             };
             if siblings.is_empty() {
@@ -203,11 +209,10 @@ impl Rescue {
     }
 }
 
-/// Returns the versions that `store` has created in `boots`. If another node has written on top of one,
+/// Returns the versions whose dots satisfy `is_new`. If another node has written on top of one,
 /// returns all versions, because a state must stay [closed](Siblings). That node has received the full state
 /// anyway.
-fn new_versions(siblings: &Siblings, store: StoreId, boots: &RangeInclusive<u64>) -> Siblings {
-    let is_new = |dot: &Dot| dot.actor.store == store && boots.contains(&dot.actor.boot);
+fn new_versions(siblings: &Siblings, is_new: impl Fn(&Dot) -> bool + Copy) -> Siblings {
     let (new, others): (Vec<&Version>, Vec<&Version>) =
         siblings.versions().iter().partition(|version| is_new(&version.dot));
     if !new.is_empty() && others.iter().any(|version| version.past.entries().iter().any(is_new)) {

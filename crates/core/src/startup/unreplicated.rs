@@ -5,12 +5,16 @@
 //! until it has heard from all, it saves its boot number before it acknowledges such a write. It keeps that
 //! number until its hints are delivered.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeSet, VecDeque};
 
 use super::Startup;
 use crate::cx::Env;
 use crate::id::NodeId;
 use crate::membership::Cluster;
+use crate::version::{Dot, Siblings};
+
+/// Enough for the seconds that it usually takes to detect a stale disk.
+const IMPORTED_DOTS_MAX: usize = 1 << 16;
 
 /// The boots with unreplicated writes: `first` and all later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +31,8 @@ pub(crate) struct UnreplicatedBoots {
 #[derive(Debug, Default)]
 pub(super) struct UnreplicatedWrites {
     pub boots: Option<UnreplicatedBoots>,
+    /// The versions that this boot has imported last. Their dots do not show that they are new.
+    imported: VecDeque<Dot>,
     /// Whether the saved cluster state must contain `boots`.
     must_be_saved: bool,
     /// What the saved cluster state contains.
@@ -58,6 +64,17 @@ impl Startup {
     /// Records that this node coordinates a put with the quorum `w` in `boot`.
     pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
         self.unreplicated.record_write_quorum(boot, w);
+    }
+
+    /// Records that this node coordinates an import of `siblings`.
+    pub fn record_import(&mut self, siblings: &Siblings) {
+        let imported = &mut self.unreplicated.imported;
+        imported.extend(siblings.versions().iter().map(|version| version.dot));
+        imported.drain(..imported.len().saturating_sub(IMPORTED_DOTS_MAX));
+    }
+
+    pub(super) fn imported_dots(&self) -> BTreeSet<Dot> {
+        self.unreplicated.imported.iter().copied().collect()
     }
 
     /// Returns whether this store has recorded a put with W = 1.

@@ -44,6 +44,8 @@ pub(super) struct Newer {
     pub faults: Vec<(usize, internal::Fault)>,
     /// The newer weights. The released ones are 0 here.
     weights: internal::NemesisSpec,
+    /// A nemesis without any released weight, which would make the base invalid.
+    nemesis: Option<internal::NemesisSpec>,
     happened: BTreeMap<internal::Counter, u64>,
 }
 
@@ -134,6 +136,10 @@ impl ScenarioFile {
             }
         }
         newer.weights = NemesisSpec::default().with_newer(open.nemesis.unwrap_or_default());
+        newer.nemesis = open.nemesis.filter(|nemesis| {
+            !nemesis.is_idle()
+                && NemesisSpec::released_part(*nemesis).with_newer(internal::NemesisSpec::default()).is_idle()
+        });
         let expect = ExpectSpec {
             lost_writes_min: open.expect.lost_writes_min,
             lost_writes_max: open.expect.lost_writes_max,
@@ -166,7 +172,7 @@ impl ScenarioFile {
             flaw: open.flaw,
             custom_read_policy: open.custom_read_policy,
             fault,
-            nemesis: open.nemesis.map(NemesisSpec::released_part),
+            nemesis: open.nemesis.filter(|_| newer.nemesis.is_none()).map(NemesisSpec::released_part),
             expect,
         };
         Self { base, further: open.further, origin: open.origin, newer }
@@ -209,7 +215,7 @@ impl ScenarioFile {
             flaw: base.flaw,
             custom_read_policy: base.custom_read_policy,
             fault,
-            nemesis: base.nemesis.map(|released| released.with_newer(newer.weights)),
+            nemesis: base.nemesis.map(|released| released.with_newer(newer.weights)).or(newer.nemesis),
             expect,
             further,
             origin,
