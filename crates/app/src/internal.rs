@@ -1,32 +1,9 @@
-//! Items that only Cartwheel's own tests need. They can change in any release.
+//! Items that only Cartwheel's own command and tests need. They can change in any release.
 
-use cartwheel_sim::Report;
-use cartwheel_sim::internal::Observers;
-use cartwheel_sim::internal::Scenario;
-use cartwheel_sim::trace::Recording;
+#[cfg(feature = "rust")]
+mod single_run;
 
-use crate::App;
-use crate::campaign::{check, verdict};
-use crate::run::run;
-use crate::rust::panics;
-
-/// Runs one seed, without shrinking or explaining a failure.
-///
-/// # Errors
-///
-/// Returns the cause if the store or the application fails.
-pub fn run_once<S: 'static>(
-    app: &App<S>,
-    scenario: &Scenario,
-    seed: u64,
-    on_recording: Option<&mut dyn FnMut(Recording)>,
-) -> Result<Report, String> {
-    panics::install_hook();
-    let mut observers = Observers::default();
-    observers.on_recording = on_recording.map(|callback| callback as _);
-    let outcome = run(app, &check(app, scenario)?, scenario, seed, Default::default(), observers);
-    match verdict::Kind::of(&outcome) {
-        Some(_) => Err(verdict::cause(&outcome)),
-        None => Ok(outcome.report),
-    }
-}
+#[cfg(feature = "rust")]
+pub use self::single_run::run_once;
+#[cfg(feature = "command")]
+pub use crate::command::{DEFAULT_SCENARIO, Options, Owner, Settings, fuzz as fuzz_command};

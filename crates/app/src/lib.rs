@@ -37,11 +37,9 @@
 mod campaign;
 mod clocks;
 #[cfg(feature = "command")]
-#[doc(hidden)]
-pub mod command;
+mod command;
 mod gateway;
 mod hostile;
-#[cfg(feature = "rust")]
 #[doc(hidden)]
 pub mod internal;
 mod met;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use cartwheel_app::command::{self, DEFAULT_SCENARIO, Options, Owner, Settings};
+use cartwheel_app::internal::{DEFAULT_SCENARIO, Options, Owner, Settings, fuzz_command};
 use serde_json::json;
 
 use super::{Args, github, junit};
@@ -66,7 +66,7 @@ pub fn run(args: &Args) -> CommandResult {
     watch::catch_signals()?;
     warn_if_slow();
     let began = Instant::now();
-    let result = command::fuzz(&options, &settings)?;
+    let result = fuzz_command(&options, &settings)?;
     print_line(&match &result {
         Ok(summary) if args.json => to_json(&json!({ "verdict": "green", "summary": summary })),
         Err(failure) if args.json => to_json(&json!({ "verdict": "red", "failure": failure })),

@@ -1,0 +1,32 @@
+//! Single runs of an application, for the drills.
+
+use cartwheel_sim::Report;
+use cartwheel_sim::internal::Observers;
+use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::trace::Recording;
+
+use crate::App;
+use crate::campaign::{check, verdict};
+use crate::run::run;
+use crate::rust::panics;
+
+/// Runs one seed, without shrinking or explaining a failure.
+///
+/// # Errors
+///
+/// Returns the cause if the store or the application fails.
+pub fn run_once<S: 'static>(
+    app: &App<S>,
+    scenario: &Scenario,
+    seed: u64,
+    on_recording: Option<&mut dyn FnMut(Recording)>,
+) -> Result<Report, String> {
+    panics::install_hook();
+    let mut observers = Observers::default();
+    observers.on_recording = on_recording.map(|callback| callback as _);
+    let outcome = run(app, &check(app, scenario)?, scenario, seed, Default::default(), observers);
+    match verdict::Kind::of(&outcome) {
+        Some(_) => Err(verdict::cause(&outcome)),
+        None => Ok(outcome.report),
+    }
+}
