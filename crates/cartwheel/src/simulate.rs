@@ -42,6 +42,7 @@ pub enum Command {
     ///
     /// To fuzz your own application, call the simulator from an ordinary test: `cartwheel.fuzz` in the Python
     /// package (docs/use/testing-python.md), or `App::fuzz` in the crate cartwheel-app (docs/use/testing.md).
+    /// For any other language, use `cartwheel fuzz -- COMMAND` (docs/use/testing-any-language.md).
     Fuzz(fuzz::Args),
     /// Reduce a failing seed to the smallest scenario that fails in the same way.
     Shrink(shrink::Args),
