@@ -61,7 +61,7 @@ impl Change {
 
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
-    contents: BTreeMap<Node, Vec<u8>>,
+    pub contents: BTreeMap<Node, Vec<u8>>,
     pub names: BTreeMap<(Node, String), Node>,
     nodes: usize,
 }

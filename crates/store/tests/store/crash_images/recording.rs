@@ -212,13 +212,14 @@ impl Reader {
         let number = |text: &str| text.parse::<usize>().expect("a number");
         match name {
             "lseek" => drop(self.positions.insert(descriptor, number(result))),
-            "write" => {
-                let at = self.positions.entry(descriptor).or_default();
-                let count = number(result);
-                let change =
-                    Change::Write { file: node, at: *at, bytes: bytes(arguments[1])[..count].to_vec() };
-                *at += count;
-                self.change(change);
+            "write" => self.write(descriptor, node, bytes(arguments[1])[..number(result)].to_vec()),
+            "copy_file_range" => {
+                assert_eq!([arguments[1], arguments[3]], ["NULL"; 2], "a copy uses the files' own positions");
+                let at = self.advance(descriptor, number(result));
+                let content = self.now.contents[&node][at..][..number(result)].to_vec();
+                let (descriptor, path) = parse_open_file(arguments[2]).expect("an open file");
+                let target = self.relative_path(&path).and_then(|path| self.now.find(&path));
+                self.write(descriptor, target.expect("a file in the directory"), content);
             }
             "pwrite64" => {
                 let content = bytes(arguments[1])[..number(result)].to_vec();
@@ -228,6 +229,17 @@ impl Reader {
             "fsync" | "fdatasync" => self.events.push(Event::Synced(node, before)),
             _ => panic!("{name} of {} is not supported", path.display()),
         }
+    }
+
+    fn write(&mut self, descriptor: String, file: Node, bytes: Vec<u8>) {
+        let at = self.advance(descriptor, bytes.len());
+        self.change(Change::Write { file, at, bytes });
+    }
+
+    /// Moves the position of an open file, and returns the old one.
+    fn advance(&mut self, descriptor: String, count: usize) -> usize {
+        let position = self.positions.entry(descriptor).or_default();
+        std::mem::replace(position, *position + count)
     }
 
     /// Records a failed sync of a file. A failed directory sync can simply be retried, because its changes
