@@ -29,6 +29,7 @@
 mod boot_log;
 mod detection;
 mod founding;
+mod imports;
 mod rescue;
 mod survey;
 mod unreplicated;
@@ -40,11 +41,12 @@ use alloc::sync::Arc;
 use self::boot_log::Fork;
 pub(crate) use self::boot_log::{BootLog, LoggedBoot};
 pub(crate) use self::founding::is_sole_founder;
+pub(crate) use self::imports::Imports;
 pub(crate) use self::rescue::Rescue;
 pub(crate) use self::survey::{PEERS_ASKED_MAX, PeerData};
 use self::survey::{StaleDisk, Survey};
-pub(crate) use self::unreplicated::UnreplicatedBoots;
 use self::unreplicated::UnreplicatedWrites;
+pub(crate) use self::unreplicated::{RescueNotes, UnreplicatedBoots};
 pub(crate) use self::verdict::Verdict;
 use crate::config::{Boot, Config};
 use crate::cx::Env;
@@ -124,8 +126,9 @@ impl Startup {
         // Without a saved state, the store counts as one that has lost data, and the node recovers from its
         // peers.
         boot.cluster.take_if(|saved| saved.is_only_assumed());
-        let unreplicated =
-            UnreplicatedWrites::new(boot.cluster.as_mut().and_then(Cluster::take_unreplicated_boots));
+        let unreplicated = UnreplicatedWrites::new(
+            boot.cluster.as_mut().map(Cluster::take_rescue_notes).unwrap_or_default(),
+        );
         let number = if config.flaw == Some(Flaw::IncarnationFromClock) {
             now.wall.0
         } else {

@@ -10,10 +10,11 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::id::{ClusterId, NodeId, StoreId};
 use crate::membership::{Cluster, MetadataValue, Register};
-use crate::startup::{BootLog, LoggedBoot, UnreplicatedBoots};
+use crate::startup::{BootLog, Imports, LoggedBoot, RescueNotes, UnreplicatedBoots};
 
 const ID_ENTRY: &[u8] = b"cluster-id";
 const UNREPLICATED_BOOTS_ENTRY: &[u8] = b"cluster-lone-boots";
+const IMPORTS_ENTRY: &[u8] = b"cluster-imports";
 /// Followed by the hash of a bucket.
 const COMPETING_HOMES_PREFIX: [u8; 8] = *b"cluster#";
 /// Followed by the ID of a store.
@@ -77,7 +78,8 @@ impl RequestedN {
 /// Returns whether the entry `name` is protocol state that does not count towards the limits of the metadata.
 pub fn is_exempt_from_limits(name: &[u8]) -> bool {
     Watermark::ALL.iter().any(|watermark| watermark.name() == name)
-        || [UNREPLICATED_BOOTS_ENTRY, RequestedN::Staged.name(), RequestedN::Committed.name()].contains(&name)
+        || [UNREPLICATED_BOOTS_ENTRY, IMPORTS_ENTRY, RequestedN::Staged.name(), RequestedN::Committed.name()]
+            .contains(&name)
         || [COMPETING_HOMES_PREFIX, BOOT_LOG_PREFIX, STAYS_PREFIX]
             .iter()
             .any(|prefix| name.starts_with(prefix))
@@ -191,27 +193,37 @@ impl Cluster {
         );
     }
 
-    /// Removes and returns the unreplicated boots of the node that saved this state. Unlike the other
-    /// entries, they belong only on that node's disk.
-    pub(crate) fn take_unreplicated_boots(self: &mut Arc<Self>) -> Option<UnreplicatedBoots> {
-        let entry = self.metadata.get(UNREPLICATED_BOOTS_ENTRY)?;
-        let boots = UnreplicatedBoots {
+    /// Removes and returns the notes of the node that saved this state. Unlike the other entries, they belong
+    /// only on that node's disk.
+    pub(crate) fn take_rescue_notes(self: &mut Arc<Self>) -> RescueNotes {
+        let boots = self.take_entry(UNREPLICATED_BOOTS_ENTRY).map(|entry| UnreplicatedBoots {
             first: entry.count,
             were_heard: entry.value.is_some(),
             are_shared: entry.by == SHARED,
-        };
-        Arc::make_mut(self).metadata.remove(UNREPLICATED_BOOTS_ENTRY);
-        Some(boots)
+        });
+        let imports = self.take_entry(IMPORTS_ENTRY).and_then(|entry| {
+            let buckets = u128::from_be_bytes(entry.value?.0.try_into().ok()?);
+            Some(Imports { last_boot: entry.count, buckets })
+        });
+        RescueNotes { boots, imports: imports.unwrap_or_default() }
+    }
+
+    fn take_entry(self: &mut Arc<Self>, name: &[u8]) -> Option<Register<Option<MetadataValue>>> {
+        // A shared state is copied only if it has the entry.
+        self.metadata.get(name)?;
+        Arc::make_mut(self).metadata.remove(name)
     }
 
     /// Returns the state to save.
-    pub(crate) fn with_unreplicated_boots(
-        mut self: Arc<Self>,
-        boots: Option<UnreplicatedBoots>,
-    ) -> Arc<Self> {
-        // An earlier release that is started on such a disk gossips the entry.
-        self.take_unreplicated_boots();
-        if let Some(UnreplicatedBoots { first, were_heard, are_shared }) = boots {
+    pub(crate) fn with_rescue_notes(mut self: Arc<Self>, notes: RescueNotes) -> Arc<Self> {
+        // An earlier release that is started on such a disk gossips the entries.
+        self.take_rescue_notes();
+        if notes.imports != Imports::default() {
+            let value = Some(MetadataValue(notes.imports.buckets.to_be_bytes().into()));
+            let entry = Register { count: notes.imports.last_boot, by: ANY_NODE, value };
+            Arc::make_mut(&mut self).metadata.insert(IMPORTS_ENTRY.into(), entry);
+        }
+        if let Some(UnreplicatedBoots { first, were_heard, are_shared }) = notes.boots {
             let value = were_heard.then(|| MetadataValue(Vec::new()));
             let by = if are_shared { SHARED } else { ANY_NODE };
             Arc::make_mut(&mut self)

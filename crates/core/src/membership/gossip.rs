@@ -31,7 +31,7 @@ use crate::invariants::Inspection;
 use crate::message::MembershipMessage;
 use crate::pending_storage::Waiter;
 use crate::ring::{Partition, Phase, RingVersion};
-use crate::startup::{PEERS_ASKED_MAX, PeerData, Stage, Startup, UnreplicatedBoots, is_sole_founder};
+use crate::startup::{PEERS_ASKED_MAX, PeerData, RescueNotes, Stage, Startup, is_sole_founder};
 use crate::time::Instant;
 
 /// The number of peers to which a node sends a new state.
@@ -78,7 +78,7 @@ struct SavedState {
     ring: RingVersion,
     fence: u64,
     reaping_fence: u64,
-    unreplicated_boots: Option<UnreplicatedBoots>,
+    rescue_notes: RescueNotes,
     revision: u64,
 }
 
@@ -88,8 +88,8 @@ impl SavedState {
         let ring = env.cluster.ring.version();
         let fence = env.cluster.fence;
         let reaping_fence = env.cluster.reaping_fence();
-        let unreplicated_boots = cx.startup.boots_to_save();
-        Self { digest: env.cluster_digest, ring, fence, reaping_fence, unreplicated_boots, revision }
+        let rescue_notes = cx.startup.notes_to_save();
+        Self { digest: env.cluster_digest, ring, fence, reaping_fence, rescue_notes, revision }
     }
 }
 
@@ -468,7 +468,7 @@ impl Gossip {
         let state = SavedState::of(cx, self.revision);
         if self.saving.is_none() && state != self.saved && cx.storage_has_room() {
             self.saving = Some(state);
-            let cluster = Arc::clone(&cx.env.cluster).with_unreplicated_boots(state.unreplicated_boots);
+            let cluster = Arc::clone(&cx.env.cluster).with_rescue_notes(state.rescue_notes);
             cx.storage(StorageOp::SaveCluster { cluster }, Waiter::ClusterSaved);
         }
     }
@@ -478,7 +478,7 @@ impl Gossip {
             && is_saved
         {
             self.saved = state;
-            cx.startup.on_boots_saved(state.unreplicated_boots);
+            cx.startup.on_notes_saved(state.rescue_notes);
         }
         let saved = self.saved.revision;
         let decided =

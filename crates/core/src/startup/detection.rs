@@ -60,7 +60,7 @@ impl Startup {
                 .is_some_and(|own| own.boots.keys().any(|store| *store != env.boot.store));
         theirs.is_gone(env.config.node)
             && env.cluster.is_active(env.config.node)
-            && (self.unreplicated.to_save().is_some()
+            && (self.unreplicated.to_save().boots.is_some()
                 || has_new_disk && self.has_unreplicated_writes()
                 || has_served_unseen())
     }

@@ -4,7 +4,8 @@
 //! A node can serve for a while before it learns that its disk is stale. With `w = 1`, or with only former
 //! members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their
 //! dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk
-//! was copied, so it sends them only if their bucket has an `n_val` of 1.
+//! was copied, so it sends them only if their bucket has an `n_val` of 1, or
+//! [imported keys](super::imports).
 //!
 //! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes
 //! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
@@ -44,8 +45,6 @@ pub(crate) struct Rescue {
     /// The next page of the current part starts after this key.
     after: Option<Key>,
     step: Step,
-    /// The versions that this boot had imported when the pass started.
-    imported: BTreeSet<Dot>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -82,7 +81,6 @@ impl Rescue {
             let partitions = (0..order.cluster.ring.partitions()).map(Partition).map(Part::Partition);
             let hints = cx.env.hint_totals.totals().into_iter().map(|(home, _)| Part::Hints(home));
             self.parts = partitions.chain(hints).collect();
-            self.imported = cx.startup.imported_dots();
             self.after = None;
         }
         let after = self.after.clone();
@@ -128,10 +126,10 @@ impl Rescue {
                 || (order.has_single_homes && [&order.cluster, &cx.env.cluster].into_iter().any(is_single));
             let siblings = match first_boot {
                 _ if needs_all_versions => siblings,
+                Some(first) if order.imports.may_include(&key, first) => siblings,
                 Some(first) => new_versions(&siblings, |dot| {
-                    let is_own = dot.actor.store == cx.env.boot.store
-                        && (first..=cx.env.boot.number).contains(&dot.actor.boot);
-                    is_own || self.imported.contains(dot)
+                    dot.actor.store == cx.env.boot.store
+                        && (first..=cx.env.boot.number).contains(&dot.actor.boot)
                 }),
                 None => continue,
             };

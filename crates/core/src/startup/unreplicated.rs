@@ -5,16 +5,20 @@
 //! until it has heard from all, it saves its boot number before it acknowledges such a write. It keeps that
 //! number until its hints are delivered.
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::BTreeSet;
 
-use super::Startup;
+use super::{Imports, Startup};
 use crate::cx::Env;
 use crate::id::NodeId;
+use crate::key::Key;
 use crate::membership::Cluster;
-use crate::version::{Dot, Siblings};
 
-/// Enough for the seconds that it usually takes to detect a stale disk.
-const IMPORTED_DOTS_MAX: usize = 1 << 16;
+/// What a node saves with its cluster state, so that a later boot can rescue its writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RescueNotes {
+    pub boots: Option<UnreplicatedBoots>,
+    pub imports: Imports,
+}
 
 /// The boots with unreplicated writes: `first` and all later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,12 +35,11 @@ pub(crate) struct UnreplicatedBoots {
 #[derive(Debug, Default)]
 pub(super) struct UnreplicatedWrites {
     pub boots: Option<UnreplicatedBoots>,
-    /// The versions that this boot has imported last. Their dots do not show that they are new.
-    imported: VecDeque<Dot>,
+    pub imports: Imports,
     /// Whether the saved cluster state must contain `boots`.
     must_be_saved: bool,
     /// What the saved cluster state contains.
-    saved: Option<UnreplicatedBoots>,
+    saved: RescueNotes,
     /// The members that have not yet reported what they remember of this store.
     unheard: BTreeSet<NodeId>,
     is_known_to_majority: bool,
@@ -66,15 +69,11 @@ impl Startup {
         self.unreplicated.record_write_quorum(boot, w);
     }
 
-    /// Records that this node coordinates an import of `siblings`.
-    pub fn record_import(&mut self, siblings: &Siblings) {
-        let imported = &mut self.unreplicated.imported;
-        imported.extend(siblings.versions().iter().map(|version| version.dot));
-        imported.drain(..imported.len().saturating_sub(IMPORTED_DOTS_MAX));
-    }
-
-    pub(super) fn imported_dots(&self) -> BTreeSet<Dot> {
-        self.unreplicated.imported.iter().copied().collect()
+    /// Records that this node coordinates an import of `key` in `boot`.
+    pub fn record_import(&mut self, boot: u64, key: &Key) {
+        let before = self.unreplicated.to_save();
+        self.unreplicated.imports.record(boot, key);
+        self.unreplicated.save_if_changed(before);
     }
 
     /// Returns whether this store has recorded a put with W = 1.
@@ -92,7 +91,7 @@ impl Startup {
         let UnreplicatedWrites { unheard, saved, .. } = &self.unreplicated;
         assert!(self.has_unreplicated_writes(), "a node forgets that it has the only copy of a write");
         assert!(
-            unheard.is_empty() || saved.is_some_and(|boots| !boots.are_shared),
+            unheard.is_empty() || saved.boots.is_some_and(|boots| !boots.are_shared),
             "a node acknowledges the only copy of a write before it has saved that it has one"
         );
     }
@@ -106,11 +105,11 @@ impl Startup {
         core::mem::take(&mut self.unreplicated.needs_save)
     }
 
-    pub fn boots_to_save(&self) -> Option<UnreplicatedBoots> {
+    pub fn notes_to_save(&self) -> RescueNotes {
         self.unreplicated.to_save()
     }
 
-    pub fn on_boots_saved(&mut self, saved: Option<UnreplicatedBoots>) {
+    pub fn on_notes_saved(&mut self, saved: RescueNotes) {
         self.unreplicated.on_saved(saved);
     }
 
@@ -122,16 +121,17 @@ impl Startup {
 }
 
 impl UnreplicatedWrites {
-    pub fn new(saved: Option<UnreplicatedBoots>) -> Self {
-        Self { boots: saved, saved, must_be_saved: saved.is_some(), ..Self::default() }
+    pub fn new(saved: RescueNotes) -> Self {
+        let RescueNotes { boots, imports } = saved;
+        Self { boots, imports, saved, must_be_saved: boots.is_some(), ..Self::default() }
     }
 
-    pub fn to_save(&self) -> Option<UnreplicatedBoots> {
-        self.boots.filter(|_| self.must_be_saved)
+    pub fn to_save(&self) -> RescueNotes {
+        RescueNotes { boots: self.boots.filter(|_| self.must_be_saved), imports: self.imports }
     }
 
     pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
-        if w > 1 && (self.unheard.is_empty() || self.to_save().is_some()) {
+        if w > 1 && (self.unheard.is_empty() || self.to_save().boots.is_some()) {
             return;
         }
         let before = self.to_save();
@@ -142,13 +142,17 @@ impl UnreplicatedWrites {
             boots.were_heard &= self.is_known_to_majority;
             self.must_be_saved = true;
         }
+        self.save_if_changed(before);
+    }
+
+    fn save_if_changed(&mut self, before: RescueNotes) {
         if self.to_save() != before {
             self.awaits_save = true;
             self.needs_save = true;
         }
     }
 
-    pub fn on_saved(&mut self, saved: Option<UnreplicatedBoots>) {
+    pub fn on_saved(&mut self, saved: RescueNotes) {
         self.saved = saved;
         self.awaits_save &= saved != self.to_save();
     }
@@ -182,11 +186,11 @@ mod tests {
     fn only_a_node_that_has_not_heard_from_all_saves_before_it_acknowledges() {
         let mut writes = UnreplicatedWrites::default();
         writes.record_write_quorum(4, 1);
-        assert_eq!((writes.awaits_save, writes.to_save()), (false, None));
+        assert_eq!((writes.awaits_save, writes.to_save().boots), (false, None));
 
         let mut writes = UnreplicatedWrites { unheard: [NodeId(2)].into(), ..UnreplicatedWrites::default() };
         writes.record_write_quorum(4, 1);
-        writes.on_saved(None);
+        writes.on_saved(RescueNotes::default());
         assert!(writes.awaits_save, "that save had begun earlier");
         writes.on_saved(writes.to_save());
         writes.record_write_quorum(4, 1);
@@ -207,18 +211,15 @@ mod tests {
 
     #[test]
     fn the_first_boot_is_saved_until_its_writes_are_delivered_and_remembered_after_that() {
-        let mut writes = UnreplicatedWrites::new(Some(UnreplicatedBoots {
-            first: 4,
-            were_heard: false,
-            are_shared: false,
-        }));
+        let boots = Some(UnreplicatedBoots { first: 4, were_heard: false, are_shared: false });
+        let mut writes = UnreplicatedWrites::new(RescueNotes { boots, ..RescueNotes::default() });
         let heard = Some(UnreplicatedBoots { first: 4, were_heard: true, are_shared: false });
         writes.record_write_quorum(5, 1);
         writes.on_known_to_majority(true);
-        assert_eq!(writes.to_save(), heard);
+        assert_eq!(writes.to_save().boots, heard);
         writes.on_known_to_majority(false);
-        assert_eq!(writes.to_save(), None);
+        assert_eq!(writes.to_save().boots, None);
         writes.on_stale_disk();
-        assert_eq!(writes.to_save(), heard);
+        assert_eq!(writes.to_save().boots, heard);
     }
 }

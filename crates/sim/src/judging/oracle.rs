@@ -169,6 +169,8 @@ pub(crate) struct Oracle {
     pub is_cancelling: bool,
     /// The disks that a fault restored from a snapshot, or on which it destroyed synced updates.
     outdated_disks: BTreeSet<NodeId>,
+    /// The nodes that have been sent an import.
+    importers: BTreeSet<NodeId>,
     /// The writes that each restored disk held when it was restored.
     restored_writes: BTreeMap<NodeIndex, BTreeSet<WriteId>>,
     /// The nodes that were restored, or restarted without a saved cluster state, and so cannot know what they
@@ -379,6 +381,9 @@ impl Oracle {
         match input {
             Input::GetForWrite(_) | Input::Clock(_) => unreachable!("oracles get the traced form of inputs"),
             Input::Client(request) if self.ledger.owns(&request.key) => {
+                if matches!(request.op, ClientOp::Merge { .. }) {
+                    self.importers.insert(node);
+                }
                 self.findings.one_value.on_use(snapshot, node, &request.key);
             }
             Input::Client(request) => {

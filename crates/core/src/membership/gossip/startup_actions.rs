@@ -97,7 +97,7 @@ impl Gossip {
         cx.env.write_barrier = WriteBarrier::new(cx.time());
         // Other changes must not be saved, because they could hide that the disk is stale.
         if self.saved.digest == cx.env.cluster_digest
-            && self.saved.unreplicated_boots != cx.startup.boots_to_save()
+            && self.saved.rescue_notes != cx.startup.notes_to_save()
             && !was_on_new_disk
         {
             self.save(cx);

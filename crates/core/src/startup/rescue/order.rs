@@ -8,7 +8,7 @@ use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::key::Key;
 use crate::membership::{Cluster, Feature};
-use crate::startup::{LocalData, Stage, Startup, UnreplicatedBoots};
+use crate::startup::{Imports, LocalData, Stage, Startup, UnreplicatedBoots};
 use crate::time::{Now, WallTime};
 
 /// Which writes to rescue, and where to send them.
@@ -21,6 +21,7 @@ pub(crate) struct RescueOrder {
     pub first_hinted_boot: Option<u64>,
     /// Whether some bucket has a single home, so that all its records must be rescued.
     pub has_single_homes: bool,
+    pub imports: Imports,
     /// A damaged store sends the records that its node has written at this time or later.
     pub written_since: Option<WallTime>,
     /// The cluster state as the peers know it.
@@ -51,6 +52,7 @@ impl Startup {
             first_boot,
             first_hinted_boot,
             has_single_homes,
+            imports: self.unreplicated.imports,
             written_since,
             receivers: self.serving_members(env, now.monotonic),
             cluster,

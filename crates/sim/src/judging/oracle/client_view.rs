@@ -37,6 +37,9 @@ fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
     if shown.context() != answer.context() {
         return Some("the client got a context that does not match the versions".into());
     }
+    if !merges_commute(answer) {
+        return Some("the merged value of its versions depends on their order".into());
+    }
     let kind = data_type_of(answer);
     let shown = shown.siblings.versions();
     let merged = kind.and_then(|kind| MergedValue::of(&answer.siblings, kind).value).map(Value::DataType);
@@ -53,6 +56,16 @@ fn find_problem(answer: &Answer, shown: &Answer) -> Option<String> {
     };
     let hidden = answer.siblings.versions().iter().filter(is_needed).find(is_hidden)?;
     Some(format!("the client did not get the sibling {}, which its context covers", hidden.dot))
+}
+
+/// Also compares what no client can see yet, such as deferred removes.
+fn merges_commute(answer: &Answer) -> bool {
+    answer.siblings.versions().windows(2).all(|pair| match (&pair[0].value, &pair[1].value) {
+        (Value::DataType(one), Value::DataType(other)) if one.kind() == other.kind() => {
+            one.merge(other) == other.merge(one)
+        }
+        _ => true,
+    })
 }
 
 #[cfg(test)]

@@ -81,10 +81,14 @@ impl Oracle {
     }
 
     /// Called when `node` detects that its disk is stale. It still hands on its own writes from the boots
-    /// recorded on the disk, although some may predate the snapshot, and all writes to buckets with one home.
+    /// recorded on the disk, although some may predate the snapshot, and all writes to buckets with one home or
+    /// with imports.
     pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.outdated_disks.contains(&node) {
             self.node_outages.on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
+            if self.importers.contains(&node) {
+                self.ledger.on_old_data_kept(snapshot, node, &mut self.findings);
+            }
         }
         // Only an operator's `n_val` counts. A stale node may believe that N is still 1.
         let is_single = |key: &Key, _| {

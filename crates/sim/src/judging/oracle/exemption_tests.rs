@@ -291,3 +291,16 @@ fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node
     };
     assert_eq!([is_excused(100), is_excused(101)], [false, true]);
 }
+
+#[test]
+fn a_lost_disk_is_no_first_start_in_a_founded_cluster() {
+    let mut fixture = Fixture::new();
+    let home = fixture.nodes[0];
+    let reader = fixture.nodes[1];
+    fixture.at(20, |Oracle { recovery, findings, .. }, now| {
+        recovery.on_disk_lost(now, home);
+        recovery.on_start(now, home, findings);
+        recovery.on_empty_reply(now, home, reader, &key(), findings);
+    });
+    assert_eq!(fixture.excuse(Promise::QuorumTruth), None);
+}

@@ -28,7 +28,7 @@ pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
         strict: tenths(pick(stream, &[0, 0, 3])),
         primary: tenths(pick(stream, &[0, 0, 3])),
         buckets: 1,
-        retries: stream.below(3) as u32,
+        retries: pick(stream, &[0, 1, 2, 4]),
         popularity: None,
         requests: RequestMix::default(),
         crash: Probability::default(),

@@ -59,7 +59,7 @@ pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
 pub fn shared_keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
     let count = if scenario.further.workload.ledger_writers > Some(0) { 3 } else { 0 };
     let data_types = keys(scenario).into_iter().filter(|(_, kind)| kind.is_some()).take(count);
-    data_types.map(|(key, kind)| (Key::new(key.bucket(), &[key.key(), b"-shared"].concat()), kind)).collect()
+    data_types.map(|(key, kind)| (Key::new(b"shared-ledger", key.key()), kind)).collect()
 }
 
 pub fn entry(number: u8) -> Entries {

@@ -1,0 +1,45 @@
+//! Remembers the buckets that a store has imported keys into. Imported versions keep their dots, so a
+//! [rescue](super::Rescue) cannot tell them from old ones, and has to send those buckets whole.
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::key::Key;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Imports {
+    /// The last boot that has coordinated an import.
+    pub last_boot: u64,
+    /// A Bloom filter. Its fixed size also limits how often a boot must save it.
+    pub buckets: u128,
+}
+
+impl Imports {
+    pub fn record(&mut self, boot: u64, key: &Key) {
+        self.last_boot = boot;
+        self.buckets |= bucket_bits(key);
+    }
+
+    /// Returns whether `first_boot` or a later one may have imported `key`.
+    pub fn may_include(self, key: &Key, first_boot: u64) -> bool {
+        self.last_boot >= first_boot && bucket_bits(key) & !self.buckets == 0
+    }
+}
+
+fn bucket_bits(key: &Key) -> u128 {
+    let hash = xxh3_64_with_seed(key.bucket(), xxh3_64(key.bucket_type()));
+    hash.to_le_bytes()[..4].iter().fold(0, |bits, byte| bits | 1 << (byte % 128))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_import_since_the_copy_makes_its_bucket_new() {
+        let mut imports = Imports::default();
+        imports.record(4, &Key::new(b"carts", b"alice"));
+        assert!(imports.may_include(&Key::new(b"carts", b"bob"), 4));
+        assert!(!imports.may_include(&Key::new(b"carts", b"alice"), 5));
+        assert!(!imports.may_include(&Key::new(b"users", b"alice"), 4));
+    }
+}
