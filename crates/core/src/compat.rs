@@ -1,37 +1,20 @@
 //! Compatibility with earlier releases. A reader of the protocol can skip this module.
 //!
-//! **Frozen types.** A public enum, or a struct with only public fields, cannot grow without breaking
+//! A public enum, or a struct with only public fields, cannot grow without breaking
 //! programs. So each such type that has to grow exists twice. Cartwheel uses the open one from
 //! [`crate::internal`]. Other programs get the frozen copy from this module, which never changes.
-//!
-//! **Encodings.** Older nodes drop fields that they do not know, and released types cannot gain any. So some
-//! facts are encoded in a field that was made for something else. Each fact has its own type, and only the
-//! module listed here knows its encoding:
-//!
-//! | fact | encoded as | module |
-//! |---|---|---|
-//! | the retry of a request | a dot of a node that does not exist | [`attempt`] |
-//! | what a member's release supports | a suffix of its address | [`address`] |
-//! | the time of a forwarded write, or of an expiry | the time of a context | [`context_time`] |
-//! | cluster-wide protocol state | entries among the drivers' metadata | [`metadata`] |
-//! | a rescued write of a former member | a hint for its sender | [`rescued_write`] |
-//! | the retention timestamp of a tombstone | a dot, or a merge | [`stamp`] |
 
-pub mod address;
-pub mod attempt;
 pub mod boundary;
-pub mod context_time;
 pub mod former_names;
 pub mod message;
-pub mod metadata;
 pub mod node;
 pub mod record;
-pub mod rescued_write;
-pub mod stamp;
 pub mod storage;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+
+pub use crate::env::swim::IgnoredSwimMessages;
 
 /// The frozen, released copy of an open type.
 pub trait Frozen: Sized {

@@ -2,26 +2,25 @@
 //!
 //! Most are types that must be able to grow. The public type of the same name is a frozen copy in `compat`.
 
-pub mod retry;
-
 pub use crate::__frozen_enum as frozen_enum;
-pub use crate::boundary::event::Event;
-pub use crate::boundary::input::Input;
-pub use crate::boundary::output::{Outbox, Output};
 pub use crate::compat::Frozen;
-pub use crate::compat::stamp::{join_dot_and_stamp, split_dot_and_stamp};
-pub use crate::coordinator::copy_checks::DotsMessage;
-pub use crate::coordinator::recent_puts::PUTS_MIN;
-pub use crate::coordinator::reports::ReportMessage;
-pub use crate::datatype::counter::KEPT_REQUESTS_MAX;
-pub use crate::limits::{KeptIds, Limits};
-pub use crate::message::envelope::Message;
+pub use crate::io::boundary::event::Event;
+pub use crate::io::boundary::input::Input;
+pub use crate::io::boundary::output::{Outbox, Output};
+pub use crate::io::message::envelope::DotsMessage;
+pub use crate::io::message::envelope::LinkMessage;
+pub use crate::io::message::envelope::Message;
+pub use crate::io::message::envelope::ReportMessage;
+pub use crate::io::queued_values::{Charge, QueuedValues};
+pub use crate::io::retry;
+pub use crate::io::storage::completion::StorageCompletion;
+pub use crate::io::storage::request::{StorageOp, StorageRequest};
+pub use crate::machines::coordinator::recent_puts::PUTS_MIN;
+pub use crate::model::datatype::counter::KEPT_REQUESTS_MAX;
+pub use crate::model::encodings::stamp::{join_dot_and_stamp, split_dot_and_stamp};
+pub use crate::model::limits::ReapLimits;
+pub use crate::model::limits::{KeptIds, Limits};
+pub use crate::model::record::{Change, Record, Stamp, Update};
+pub use crate::model::version::lanes::first_lane;
+pub use crate::model::version::prune::RETRIES_MIN;
 pub use crate::node::Node;
-pub use crate::queued_values::{Charge, QueuedValues};
-pub use crate::replica::reap::ReapLimits;
-pub use crate::replica::record::{Change, Record, Stamp, Update};
-pub use crate::storage::completion::StorageCompletion;
-pub use crate::storage::request::{StorageOp, StorageRequest};
-pub use crate::transit::LinkMessage;
-pub use crate::version::lanes::first_lane;
-pub use crate::version::prune::RETRIES_MIN;

@@ -73,80 +73,46 @@
 
 extern crate alloc;
 
-#[doc(hidden)]
-pub mod anti_entropy;
-mod background;
-#[doc(hidden)]
-pub mod boundary;
-#[doc(hidden)]
-pub mod bucket;
-#[doc(hidden)]
-pub mod canonical;
-mod client_view;
-#[warn(missing_docs)]
-mod clocks;
 mod compat;
-#[warn(missing_docs)]
-mod config;
-mod coordinator;
-mod cx;
-#[doc(hidden)]
-pub mod datatype;
-mod deadlines;
-mod deque_map;
-#[doc(hidden)]
-pub mod flaw;
-pub mod id;
-#[doc(hidden)]
-pub mod import;
+mod env;
 #[doc(hidden)]
 pub mod internal;
-mod invariants;
-mod key;
-mod limits;
-#[doc(hidden)]
-pub mod listing;
-#[doc(hidden)]
-pub mod membership;
-pub mod message;
+mod io;
+mod machines;
+mod model;
 #[warn(missing_docs)]
 mod node;
-#[warn(missing_docs)]
-mod node_config;
-mod node_map;
-mod order;
-mod overload;
-mod peer_requests;
-mod pending_storage;
-mod queued_values;
-#[warn(missing_docs)]
-pub mod read_policy;
-pub mod replica;
-pub mod ring;
-mod startup;
-pub mod storage;
-pub mod time;
-mod transit;
-pub mod version;
 
-#[doc(hidden)]
-pub use background::BackgroundStatus;
 #[doc(inline)]
-pub use boundary::{
-    AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, ClientReply, ClientRequest, Condition,
-    Event, Input, InvalidRequest, NodeInput, Outbox, Output, Quorum, QuorumKind, ReadOptions, UnmetCondition,
-    WriteOptions,
-};
-pub use clocks::ClockReading;
+pub use compat::boundary::{Event, Input, NodeInput, Outbox, Output};
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use compat::former_names::{Healing, Invalid, Unfit, coverage};
 pub use compat::node::Node;
-pub use config::{Boot, Config, ConfigError, RepairMechanisms};
 #[doc(hidden)]
-pub use coordinator::quorum::Needs;
-pub use key::Key;
+pub use env::background::BackgroundStatus;
+#[doc(hidden)]
+pub use env::peer_requests::Purpose;
+pub use io::boundary::input::ClockReading;
+#[doc(inline)]
+pub use io::boundary::{
+    AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, ClientReply, ClientRequest, Condition,
+    QuorumKind, ReadOptions, UnmetCondition, WriteOptions,
+};
+pub use io::config::{Boot, Config, ConfigError, RepairMechanisms};
+pub use io::node_config::NodeConfig;
+#[doc(hidden)]
+pub use io::quorum::Needs;
+#[doc(hidden)]
+pub use io::{boundary, import};
+pub use io::{message, read_policy, storage};
+#[doc(hidden)]
+pub use machines::anti_entropy;
+pub use machines::replica;
+#[doc(inline)]
+pub use model::bucket::quorum::{InvalidRequest, Quorum};
+pub use model::key::Key;
+#[doc(hidden)]
+pub use model::{bucket, canonical, datatype, flaw, listing, membership};
+pub use model::{id, ring, time, version};
 pub use node::Status;
-pub use node_config::NodeConfig;
-#[doc(hidden)]
-pub use peer_requests::Purpose;

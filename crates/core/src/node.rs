@@ -1,6 +1,6 @@
 //! [`Node`] owns the state machines, and passes each input to the one that handles it.
 //!
-//! A client's request enters in [`clients`], and continues in the [coordinator](crate::coordinator). Its
+//! A client's request enters in [`clients`], and continues in the [coordinator](crate::machines::coordinator). Its
 //! messages to other nodes, and their replies, arrive in [`replicas`]. The results from the local disk arrive
 //! in [`storage`]. Throughout, a key's *homes* are its N primary replicas.
 
@@ -26,22 +26,29 @@ use core::time::Duration;
 
 use self::admission::ClientCall;
 pub use self::status::Status;
-use crate::anti_entropy::Exchanges;
-use crate::config::Boot;
-use crate::coordinator::copy_checks::CopyChecks;
-use crate::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts, SloppyReads};
-use crate::cx::{Cx, Env};
-use crate::deadlines::Timer;
-use crate::id::NodeId;
-use crate::internal::{Input, Outbox};
-use crate::membership::{FailureDetector, Gossip};
-use crate::node_config::NodeConfig;
-use crate::read_policy::ReplicaLoad;
-use crate::replica::recent_writes::RecentWrites;
-use crate::replica::{HintDelivery, OwnershipHandoff, Reaper, RecordRebuilder, Sweeper};
-use crate::ring::RingVersion;
-use crate::startup::{Rescue, Startup};
-use crate::time::{Instant, Now};
+use crate::env::cx::{Cx, Env};
+use crate::env::deadlines::Timer;
+use crate::env::startup::Startup;
+use crate::io::boundary::input::Input;
+use crate::io::boundary::output::Outbox;
+use crate::io::config::Boot;
+use crate::io::node_config::NodeConfig;
+use crate::io::read_policy::ReplicaLoad;
+use crate::machines::anti_entropy::Exchanges;
+use crate::machines::coordinator::copy_checks::CopyChecks;
+use crate::machines::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts, SloppyReads};
+use crate::machines::expire::Sweeper;
+use crate::machines::failure_detector::FailureDetector;
+use crate::machines::gossip::Gossip;
+use crate::machines::hinted_handoff::HintDelivery;
+use crate::machines::ownership_handoff::OwnershipHandoff;
+use crate::machines::reap::Reaper;
+use crate::machines::replica::RecordRebuilder;
+use crate::machines::replica::recent_writes::RecentWrites;
+use crate::machines::rescue::Rescue;
+use crate::model::id::NodeId;
+use crate::model::ring::RingVersion;
+use crate::model::time::{Instant, Now};
 
 /// One node of a cluster, as a state machine without I/O. The crate's documentation describes its contract.
 #[derive(Debug)]
@@ -151,7 +158,7 @@ impl Node {
         }
     }
 
-    /// Reports the load of `replica` to a [stateful read policy](crate::read_policy::StatefulReadPolicy).
+    /// Reports the load of `replica` to a [stateful read policy](crate::io::read_policy::StatefulReadPolicy).
     /// Call this just before the node handles that replica's reply.
     pub fn report_load(&mut self, replica: NodeId, queue: u32, service_time: Duration) {
         self.env.read_planner.on_load(replica, ReplicaLoad { queue, service_time });

@@ -21,6 +21,8 @@ pub mod shrink;
 pub mod swarm;
 pub mod trace;
 
+pub use crate::explain::page;
+
 /// Serializes a frozen type through its open counterpart, so that the format is defined only once.
 macro_rules! serde_as_open {
     ($frozen:ty) => {

@@ -3,10 +3,9 @@
 //! Most are types that must stay extensible, and the functions that take them. Their public counterparts are
 //! in `compat`.
 
-pub use crate::explanation::cause;
-pub use crate::explanation::report::states::{ReachedStates, Situation, State};
-pub use crate::explanation::trace::describe::fault as fault_in_words;
-pub use crate::explanation::trace::fault_name::fault_name;
+pub use crate::explain::cause;
+pub use crate::report::states::{ReachedStates, Situation, State};
+pub use crate::run::{NodeStep, Observers, StepCause, application};
 pub use crate::scenario::counter::Counter;
 pub use crate::scenario::expect::ExpectSpec;
 pub use crate::scenario::faults::{DiskDamage, Fault, Stall, Trigger};
@@ -14,18 +13,18 @@ pub use crate::scenario::file::Scenario;
 pub use crate::scenario::nemesis::{FaultKind, NemesisSpec};
 pub use crate::scenario::promise::Promise;
 pub use crate::search::{corpus, fuzz, shrink, swarm, triage};
-pub use crate::simulator::workload::transcript::Transcript;
-pub use crate::simulator::{NodeStep, Observers, StepCause, application, nemesis};
+pub use crate::trace::describe::fault as fault_in_words;
+pub use crate::trace::fault_name::fault_name;
+pub use crate::workload::transcript::Transcript;
+pub use crate::world::nemesis;
 
 /// The sections of a text report, for commands that combine them with their own rows.
 pub mod text {
-    pub use crate::explanation::report::text::checks::{broken, example, exemptions, judges};
-    pub use crate::explanation::report::text::faults::{
-        injected, injected_briefly, missed_fault, whole_faults,
-    };
-    pub use crate::explanation::report::text::verdict::verdict;
-    pub use crate::explanation::report::text::{details, overview, row};
-    pub use crate::explanation::words::{and, milliseconds, plural};
+    pub use crate::explain::text::checks::{broken, example, exemptions, judges};
+    pub use crate::explain::text::faults::{injected, injected_briefly, missed_fault, whole_faults};
+    pub use crate::explain::text::verdict::verdict;
+    pub use crate::explain::text::{details, overview, row};
+    pub use crate::util::words::{and, milliseconds, plural};
 }
 
 /// Whether the simulator was compiled with optimizations.

@@ -33,15 +33,23 @@
 //! Items that only Cartwheel's own crates need are hidden from these pages.
 
 mod compat;
-mod explanation;
+mod explain;
 #[doc(hidden)]
 pub mod internal;
-mod judging;
-mod node_index;
+mod oracles;
+pub mod report;
+mod run;
 #[warn(missing_docs)]
 pub mod scenario;
 mod search;
-mod simulator;
+#[doc(hidden)]
+pub mod streams;
+#[doc(hidden)]
+pub mod trace;
+mod util;
+#[doc(hidden)]
+pub mod workload;
+mod world;
 
 #[expect(deprecated, reason = "programs for earlier releases call them")]
 #[doc(hidden)]
@@ -50,24 +58,23 @@ pub use compat::deprecated::{replay, run, run_and_spell_out, run_observed, run_r
 #[doc(hidden)]
 pub use compat::former_names::{Lived, Moment, run_heard, run_watched};
 pub use compat::observers::{NodeEvent, NodeStep, Observers, StepCause};
+pub use compat::scenario::{Scenario, ScenarioFile};
 #[doc(hidden)]
 pub use compat::{application, cause, corpus, nemesis};
 pub use compat::{fuzz, shrink, swarm};
-pub use explanation::operations::{OperationRow, Staleness};
-pub use explanation::report;
-pub use explanation::report::Report;
-pub use explanation::timeline::TimelineEntry;
+pub use report::Promise;
+pub use report::Report;
+pub use report::operations::{OperationRow, Staleness};
+pub use report::timeline::TimelineEntry;
 #[doc(hidden)]
-pub use explanation::words::counted;
-#[doc(hidden)]
-pub use explanation::{replay, trace};
+pub use run::replay;
+pub use scenario::ScenarioError;
 #[doc(hidden)]
 pub use scenario::latency;
-pub use scenario::{Promise, Scenario, ScenarioError, ScenarioFile};
 #[doc(hidden)]
 pub use search::museum;
 #[doc(hidden)]
-pub use simulator::{streams, workload};
+pub use util::words::counted;
 
 /// The commit of this build. A release build takes it from git, and any build from the variable
 /// `CARTWHEEL_COMMIT`.

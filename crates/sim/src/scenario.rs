@@ -17,7 +17,7 @@ mod leader;
 mod load;
 pub(crate) mod nemesis;
 mod network;
-mod origin;
+pub(crate) mod origin;
 pub(crate) mod parse;
 mod places;
 mod planted_bug;
@@ -37,7 +37,8 @@ use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
 pub use self::connections::FurtherNetworkKeys;
-pub use crate::compat::checks::{Counter, Promise};
+pub use self::counter::released::Counter;
+pub use self::promise::released::Promise;
 #[doc(hidden)]
 pub use crate::compat::faults::{DiskDamage, Fault, FaultKind, NemesisSpec, Stall, Trigger};
 #[doc(hidden)]
@@ -46,6 +47,8 @@ pub use crate::compat::former_names::Deed;
 pub use crate::compat::scenario::ExpectSpec;
 pub use crate::compat::scenario::{Scenario, ScenarioFile};
 
+#[doc(hidden)]
+pub use self::origin::Origin;
 #[doc(hidden)]
 pub use application::AppVisit;
 #[doc(hidden)]
@@ -69,8 +72,6 @@ pub(crate) use load::{DiskSpeeds, VALUE_BYTES_MAX};
 pub use load::{RateChange, Routing, SlowDisk};
 #[doc(hidden)]
 pub use network::{NetworkSpec, PublishedLatencies};
-#[doc(hidden)]
-pub use origin::Origin;
 pub use parse::ScenarioError;
 #[doc(hidden)]
 pub use places::{Sites, ZoneSpec};

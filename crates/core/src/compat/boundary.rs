@@ -7,16 +7,16 @@ use core::time::Duration;
 use super::Frozen;
 use super::message::Message;
 use super::storage::{StorageCompletion, StorageRequest};
-use crate::boundary::{AdminReply, AdminRequest, ClientReply, ClientRequest};
-use crate::bucket::Bucket;
-use crate::clocks::ClockReading;
-use crate::id::{NodeId, RequestId};
 use crate::internal::{self, frozen_enum};
-use crate::key::Key;
-use crate::listing::{ListingReply, ListingRequest};
-use crate::membership::{Contact, MemberStatus};
-use crate::ring::{Partition, Phase, RingVersion};
-use crate::storage::Ticket;
+use crate::io::boundary::input::ClockReading;
+use crate::io::boundary::{AdminReply, AdminRequest, ClientReply, ClientRequest};
+use crate::io::storage::Ticket;
+use crate::model::bucket::Bucket;
+use crate::model::id::{NodeId, RequestId};
+use crate::model::key::Key;
+use crate::model::listing::{ListingReply, ListingRequest};
+use crate::model::membership::{Contact, MemberStatus};
+use crate::model::ring::{Partition, Phase, RingVersion};
 
 frozen_enum! {
     /// An input that every driver provides. The sequence of `(now, input)` pairs is a complete trace of a
@@ -165,11 +165,11 @@ frozen_enum! {
         /// A get that this node coordinated found `count` concurrent versions of `key`.
         SiblingsRead { key: Key, count: u32 },
         /// After a put that this node coordinated, the siblings of `key` exceed a quarter of
-        /// `siblings_bytes_max` or of [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). Their values total
+        /// `siblings_bytes_max` or of [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). Their values total
         /// `bytes`.
         SiblingsLarge { key: Key, bytes: u64 },
         /// This node rejected a put that would have taken the siblings of `key` beyond `siblings_bytes_max`
-        /// or [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). The stored values total `bytes`.
+        /// or [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). The stored values total `bytes`.
         SiblingRefused { key: Key, bytes: u64 },
         /// A get found that `node` has an outdated state of `key`, and sent it the merged state.
         ReadRepair { key: Key, node: NodeId },

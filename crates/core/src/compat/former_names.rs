@@ -5,24 +5,25 @@
 
 use alloc::vec::Vec;
 
-use crate::boundary::{Answer, Condition, UnmetCondition};
-use crate::bucket::{Bucket, EffectiveProps, UnknownProps};
-use crate::config::{Config, RepairMechanisms};
-use crate::datatype::{MergedValue, RecentRequest};
-use crate::id::NodeId;
-use crate::key::Key;
-use crate::membership::{Cluster, IgnoredSwimMessages, LastBoot};
+use crate::env::swim::IgnoredSwimMessages;
+use crate::io::boundary::{Answer, Condition, UnmetCondition};
+use crate::io::config::{Config, RepairMechanisms};
+use crate::io::storage::RecordSummary;
+use crate::model::bucket::{Bucket, EffectiveProps, UnknownProps};
+use crate::model::datatype::{MergedValue, RecentRequest};
+use crate::model::id::NodeId;
+use crate::model::key::Key;
+use crate::model::membership::{Cluster, LastBoot};
+use crate::model::ring::{Claimant, Partition, Ring, claim_homes};
+use crate::model::version::{Policy, Siblings};
 use crate::node::Status;
-use crate::ring::{Claimant, Partition, Ring, claim_homes};
-use crate::storage::RecordSummary;
-use crate::version::{Policy, Siblings};
 
 #[deprecated(note = "renamed to `UnmetCondition`")]
-pub use crate::boundary::UnmetCondition as Unfit;
+pub use crate::io::boundary::UnmetCondition as Unfit;
 
 #[deprecated(note = "renamed to `listing`")]
 pub mod coverage {
-    pub use crate::listing::{
+    pub use crate::model::listing::{
         ENTRIES_PER_PAGE_MAX, Entry, EntryPage, EntryPage as Found, Indexer, LISTINGS_MAX, Listing,
         ListingError as CoverageError, ListingMessage as CoverageMessage, ListingOp as CoverageOp,
         ListingReply as CoverageReply, ListingRequest as CoverageRequest, OneValueBuckets, PAGE_BYTES_MAX,
@@ -32,7 +33,7 @@ pub mod coverage {
 
 pub mod membership {
     #[deprecated(note = "moved to `bucket`")]
-    pub use crate::bucket::{
+    pub use crate::model::bucket::{
         Bucket, BucketType, Datatype, EffectiveProps, HLL_PRECISION_DEFAULT, HLL_PRECISIONS,
         OTHER_NAME_BYTES_MAX, OTHERS_BYTES_MAX, OTHERS_BYTES_OF_ALL_MAX, OTHERS_MAX, PROPS_BUCKETS_MAX,
         PROPS_NAME_BYTES_MAX, Props, PropsError, TYPES_MAX, TypeError, UnknownProps,
@@ -49,16 +50,16 @@ pub type Others = UnknownProps;
 pub type Rules = EffectiveProps;
 
 #[deprecated(note = "renamed to `UpdateError`")]
-pub use crate::replica::UpdateError as Refused;
+pub use crate::model::record::UpdateError as Refused;
 
 #[deprecated(note = "renamed to `LastHintAction`")]
-pub use crate::replica::LastHintAction as Settled;
+pub use crate::model::record::LastHintAction as Settled;
 
 #[deprecated(note = "renamed to `LastHintAction`")]
-pub use crate::replica::LastHintAction as AfterLastHint;
+pub use crate::model::record::LastHintAction as AfterLastHint;
 
 #[deprecated(note = "renamed to `WriteContent`")]
-pub use crate::replica::WriteContent as Written;
+pub use crate::model::record::WriteContent as Written;
 
 #[deprecated(note = "renamed to `RecordSummary`")]
 pub type Name = RecordSummary;
@@ -73,16 +74,16 @@ pub type SwimIgnored = IgnoredSwimMessages;
 pub type Healing = RepairMechanisms;
 
 #[deprecated(note = "renamed to `InvalidRequest`")]
-pub use crate::boundary::InvalidRequest as Invalid;
+pub use crate::model::bucket::quorum::InvalidRequest as Invalid;
 
 #[deprecated(note = "renamed to `DeferredRemovals`")]
-pub use crate::datatype::DeferredRemovals as Deferred;
+pub use crate::model::datatype::DeferredRemovals as Deferred;
 
 #[deprecated(note = "renamed to `RemovalTarget`")]
-pub use crate::datatype::RemovalTarget as Removed;
+pub use crate::model::datatype::RemovalTarget as Removed;
 
 #[deprecated(note = "renamed to `MetadataValue`")]
-pub use crate::membership::MetadataValue as Opaque;
+pub use crate::model::membership::MetadataValue as Opaque;
 
 /// Returns the owner of each partition, which is the first of its homes. `before` contains the current
 /// owners.

@@ -4,11 +4,11 @@ use bytes::Bytes;
 
 use super::Frozen;
 use crate::internal::{self, frozen_enum};
-use crate::listing::ListingMessage;
-use crate::membership::Callee;
-use crate::message::{
+use crate::io::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
+use crate::model::listing::ListingMessage;
+use crate::model::membership::Callee;
 
 frozen_enum! {
     /// A message between nodes. It may be lost, duplicated, delayed or reordered.

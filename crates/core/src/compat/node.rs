@@ -2,8 +2,11 @@
 
 use super::Frozen;
 use super::boundary::{Input, NodeInput, Outbox, Output};
-use crate::time::{Instant, Now};
-use crate::{Boot, Config, NodeConfig, Status, internal};
+use crate::internal;
+use crate::io::config::{Boot, Config};
+use crate::io::node_config::NodeConfig;
+use crate::model::time::{Instant, Now};
+use crate::node::Status;
 
 /// One node of a cluster, as a state machine without I/O. The [crate documentation](crate) has the details.
 /// In short:

@@ -5,15 +5,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::Frozen;
-use super::stamp::{
+use crate::internal::{self, frozen_enum};
+use crate::model::encodings::stamp::{
     from_merge, join_dot_and_stamp, join_in_record, split_dot_and_stamp, split_in_record, to_merge,
 };
-use crate::flaw::Flaw;
-use crate::id::NodeId;
-use crate::internal::{self, frozen_enum};
-use crate::replica::{LastHintAction, UpdateError, Write};
-use crate::time::WallTime;
-use crate::version::{Actor, Digest, Dot, Expiry, Policy, Siblings};
+use crate::model::flaw::Flaw;
+use crate::model::id::NodeId;
+use crate::model::record::{LastHintAction, UpdateError, Write};
+use crate::model::time::WallTime;
+use crate::model::version::{Actor, Digest, Dot, Expiry, Policy, Siblings};
 
 /// Everything that a store keeps for one key. Only [`Update::apply`] changes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -28,12 +28,12 @@ pub struct Record {
 }
 
 impl Record {
-    /// Returns whether [`ScanTombstones`](crate::storage::StorageOp::ScanTombstones) returns this record.
+    /// Returns whether [`ScanTombstones`](crate::compat::storage::StorageOp::ScanTombstones) returns this record.
     pub fn is_reapable(&self) -> bool {
         self.clone().into_open().is_reapable()
     }
 
-    /// Returns the time from which [`ScanExpired`](crate::storage::StorageOp::ScanExpired) returns this
+    /// Returns the time from which [`ScanExpired`](crate::compat::storage::StorageOp::ScanExpired) returns this
     /// record.
     pub fn next_expiry(&self) -> Expiry {
         let due = self.clone().into_open().current_stamp().and_then(|stamp| stamp.due);
@@ -129,7 +129,7 @@ frozen_enum! {
         /// treats as missing.
         Salvage { siblings: Siblings, policy: Policy },
         /// Applies the update `coordinate`, unless the siblings would grow beyond `siblings_bytes_max` or
-        /// [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max`
+        /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max`
         /// limits the resulting value instead.
         CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> as frozen },
         /// Replaces the values that have expired at `now` with tombstones, under `policy`. Also makes

@@ -6,17 +6,17 @@ use alloc::vec::Vec;
 
 use super::Frozen;
 use super::record::{Change, Update};
-use crate::anti_entropy::{Leaf, TreeHash, TreeNode};
-use crate::id::NodeId;
 use crate::internal::{self, frozen_enum};
-use crate::key::Key;
-use crate::listing::{EntryPage, Scan};
-use crate::membership::Cluster;
-use crate::replica::UpdateError;
-use crate::ring::Partition;
-use crate::storage::{Page, RecordSummary, StorageError, Ticket};
-use crate::time::WallTime;
-use crate::version::{Digest, Siblings};
+use crate::io::storage::{Page, RecordSummary, StorageError, Ticket};
+use crate::model::id::NodeId;
+use crate::model::key::Key;
+use crate::model::listing::{EntryPage, Scan};
+use crate::model::membership::Cluster;
+use crate::model::merkle_tree::{Leaf, TreeHash, TreeNode};
+use crate::model::record::UpdateError;
+use crate::model::ring::Partition;
+use crate::model::time::WallTime;
+use crate::model::version::{Digest, Siblings};
 
 /// A request to the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -51,7 +51,7 @@ frozen_enum! {
         /// Runs [`Update::apply`] with `update` on the record of `key`.
         Apply { key: Key, update: Update as frozen },
         /// Reads a page of the records that have a hint for `home`, up to [a maximum
-        /// size](crate::storage::HINT_PAGE_BYTES_MAX).
+        /// size](crate::io::storage::HINT_PAGE_BYTES_MAX).
         ScanHints { home: NodeId, after: Option<Key>, limit: u32 },
         /// Returns the hashes of `nodes` in the Merkle tree of `partition`. The tree must match the stored
         /// records at all times.
@@ -60,7 +60,7 @@ frozen_enum! {
         LeafKeys { partition: Partition, leaves: Vec<Leaf> },
         /// Reads a page of the records in `partition` that have no hints.
         ScanPartition { partition: Partition, after: Option<Key>, limit: u32 },
-        /// Reads a page of the [reapable](crate::replica::Record::is_reapable) records.
+        /// Reads a page of the [reapable](crate::compat::record::Record::is_reapable) records.
         ScanTombstones { after: Option<Key>, limit: u32 },
         /// Returns a summary of the record of each of `keys`.
         Names { keys: Vec<Key> },
@@ -71,7 +71,7 @@ frozen_enum! {
         /// Reads the page of keys, buckets or index entries that `scan` describes. Keys that have only
         /// tombstones are left out.
         Scan { scan: Box<Scan> },
-        /// Reads the records that are [due](crate::replica::Record::next_expiry) at `now`, earliest first.
+        /// Reads the records that are [due](crate::compat::record::Record::next_expiry) at `now`, earliest first.
         ScanExpired { now: WallTime, limit: u32; stamped_by = WallTime(0) },
     }
 }

@@ -1,16 +1,17 @@
 //! Operators' requests.
 
 use super::Machines;
-use crate::boundary::{AdminOp, AdminRequest};
-use crate::cx::Cx;
-use crate::flaw::Flaw;
-use crate::id::NodeId;
-use crate::membership::{self, Cluster, Plan, PlanError};
+use crate::env::cx::Cx;
+use crate::io::boundary::{AdminOp, AdminRequest};
+use crate::machines::gossip::admin_reply;
+use crate::model::flaw::Flaw;
+use crate::model::id::NodeId;
+use crate::model::membership::{Cluster, Plan, PlanError};
 
 impl Machines {
     pub(super) fn on_admin(&mut self, cx: &mut Cx, AdminRequest { call, op }: AdminRequest) {
         if !self.gossip.serves(cx.env, cx.startup) {
-            return membership::admin_reply(cx, call, Err(PlanError::NotAMember));
+            return admin_reply(cx, call, Err(PlanError::NotAMember));
         }
         let must_be_saved =
             !matches!(op, AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan);
@@ -18,7 +19,7 @@ impl Machines {
         let flaw = cx.env.config.flaw;
         match self.gossip.change(cx, |cluster| administer(cluster, me, op, flaw)) {
             Ok(plan) if must_be_saved => self.gossip.answer_when_saved(cx, call, plan),
-            result => membership::admin_reply(cx, call, result),
+            result => admin_reply(cx, call, result),
         }
     }
 }

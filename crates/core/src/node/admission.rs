@@ -1,13 +1,13 @@
 //! Admission control: which client requests this node serves now, queues, forwards or rejects.
 
 use super::Machines;
-use crate::boundary::{ClientError, ClientRequest};
-use crate::coordinator::{Caller, PutRequest, SloppyReads};
-use crate::cx::Cx;
-use crate::membership::Cluster;
-use crate::overload::Work;
-use crate::startup::Stage;
-use crate::time::Instant;
+use crate::env::cx::{Caller, Cx};
+use crate::env::overload::Work;
+use crate::env::startup::Stage;
+use crate::io::boundary::{ClientError, ClientRequest};
+use crate::machines::coordinator::{PutRequest, SloppyReads};
+use crate::model::membership::Cluster;
+use crate::model::time::Instant;
 
 /// A client's request that this node has admitted.
 #[derive(Debug)]

@@ -4,15 +4,16 @@ use alloc::sync::Arc;
 
 use super::Machines;
 use super::admission::ClientCall;
-use crate::boundary::{ClientError, ClientOp, ClientRequest, InvalidRequest};
-use crate::coordinator::quorum::{GetNeeds, Needs};
-use crate::coordinator::{Caller, ConditionalPut, GetCaller, PutRequest, ReadPurpose, SloppyReads};
-use crate::cx::Cx;
-use crate::datatype::{Mutation, Op};
-use crate::id::RequestId;
-use crate::membership::Feature;
-use crate::replica::{Write, WriteContent};
-use crate::version::{Context, Policy, Value};
+use crate::env::cx::{Caller, Cx};
+use crate::io::boundary::{ClientError, ClientOp, ClientRequest};
+use crate::io::quorum::{GetNeeds, Needs};
+use crate::machines::coordinator::{ConditionalPut, GetCaller, PutRequest, ReadPurpose, SloppyReads};
+use crate::model::bucket::quorum::InvalidRequest;
+use crate::model::datatype::{Mutation, Op};
+use crate::model::id::RequestId;
+use crate::model::membership::Feature;
+use crate::model::record::{Write, WriteContent};
+use crate::model::version::{Context, Policy, Value};
 
 impl Machines {
     /// Admits a client's request, and starts or queues it.

@@ -2,11 +2,11 @@
 //! clock.
 
 use super::Machines;
-use crate::boundary::ClientRequest;
-use crate::clocks::ClockReading;
-use crate::cx::Cx;
-use crate::deadlines::Timer;
-use crate::time::Instant;
+use crate::env::cx::Cx;
+use crate::env::deadlines::Timer;
+use crate::io::boundary::ClientRequest;
+use crate::io::boundary::input::ClockReading;
+use crate::model::time::Instant;
 
 impl Machines {
     /// Call this before each input. After a start, the wait is timed from the input that makes the node

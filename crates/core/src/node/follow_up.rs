@@ -1,8 +1,9 @@
 //! Starts the state machines, and lets each react to what the others have changed.
 
 use super::Machines;
-use crate::cx::Cx;
-use crate::replica::{Reaper, Sweeper};
+use crate::env::cx::Cx;
+use crate::machines::expire::Sweeper;
+use crate::machines::reap::Reaper;
 
 impl Machines {
     pub(super) fn start(&mut self, cx: &mut Cx) {

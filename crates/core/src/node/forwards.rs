@@ -8,16 +8,16 @@ use alloc::sync::Arc;
 
 use super::Machines;
 use super::clients::check_data_type;
-use crate::boundary::ClientError;
-use crate::coordinator::{Caller, PutRequest, answer_caller};
-use crate::cx::Cx;
-use crate::flaw::Flaw;
-use crate::id::{NodeId, OpId, RequestId};
-use crate::internal::Message;
-use crate::key::Key;
-use crate::message::ForwardMessage;
-use crate::replica::{Write, WriteContent};
-use crate::version::{Context, Expiry};
+use crate::env::cx::{Caller, Cx};
+use crate::io::boundary::ClientError;
+use crate::io::message::ForwardMessage;
+use crate::io::message::envelope::Message;
+use crate::machines::coordinator::{PutRequest, answer_caller};
+use crate::model::flaw::Flaw;
+use crate::model::id::{NodeId, OpId, RequestId};
+use crate::model::key::Key;
+use crate::model::record::{Write, WriteContent};
+use crate::model::version::{Context, Expiry};
 
 impl Machines {
     pub(super) fn on_forward(&mut self, cx: &mut Cx, from: NodeId, message: ForwardMessage) {

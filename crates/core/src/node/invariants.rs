@@ -2,10 +2,10 @@
 //! shared tables.
 
 use super::{Machines, Node};
-use crate::deadlines::Timer;
-use crate::id::OpId;
-use crate::invariants::Inspection;
-use crate::peer_requests::Requester;
+use crate::env::deadlines::Timer;
+use crate::env::invariants::Inspection;
+use crate::env::peer_requests::Requester;
+use crate::model::id::OpId;
 
 impl Node {
     /// Checks the invariants that must hold between two inputs. Simulators and tests call this after each
@@ -91,12 +91,12 @@ impl Machines {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cx::Env;
-    use crate::deadlines::Deadlines;
-    use crate::id::NodeId;
-    use crate::internal::Outbox;
-    use crate::replica::test_node::TestNode;
-    use crate::time::{Instant, Now, WallTime};
+    use crate::env::cx::Env;
+    use crate::env::deadlines::Deadlines;
+    use crate::io::boundary::output::Outbox;
+    use crate::machines::test_node::TestNode;
+    use crate::model::id::NodeId;
+    use crate::model::time::{Instant, Now, WallTime};
 
     fn check_after(change: impl FnOnce(&mut Env)) {
         let TestNode { env, now, .. } = TestNode::new();

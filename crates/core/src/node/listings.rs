@@ -2,11 +2,11 @@
 //! A *listing* (`Coverage` in messages) queries all partitions for keys, buckets or index entries.
 
 use super::Machines;
-use crate::coordinator::LocalScan;
-use crate::cx::Cx;
-use crate::id::NodeId;
-use crate::internal::Output;
-use crate::listing::{ListingError, ListingMessage, ListingOp, ListingReply, ListingRequest, Query};
+use crate::env::cx::Cx;
+use crate::env::pending_storage::LocalScan;
+use crate::io::boundary::output::Output;
+use crate::model::id::NodeId;
+use crate::model::listing::{ListingError, ListingMessage, ListingOp, ListingReply, ListingRequest, Query};
 
 impl Machines {
     pub(super) fn on_listing(&mut self, cx: &mut Cx, ListingRequest { call, op }: ListingRequest) {

@@ -4,14 +4,14 @@ use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::Machines;
-use crate::anti_entropy::ExchangeServer;
-use crate::compat::rescued_write;
-use crate::coordinator::reports::{Lags, ReportMessage, Reports, raise_lag};
-use crate::cx::Cx;
-use crate::id::NodeId;
-use crate::internal::Message;
-use crate::message::{AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage};
-use crate::transit::LinkMessage;
+use crate::env::cx::Cx;
+use crate::env::reports::{Reports, raise_lag};
+use crate::io::message::envelope::{Lags, LinkMessage, Message, ReportMessage};
+use crate::io::message::{
+    AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, rescued_write,
+};
+use crate::machines::anti_entropy::ExchangeServer;
+use crate::model::id::NodeId;
 
 impl Machines {
     pub(super) fn on_peer(&mut self, cx: &mut Cx, from: NodeId, mut message: Message) {

@@ -5,14 +5,14 @@
 use alloc::vec::Vec;
 
 use super::Machines;
-use crate::cx::Cx;
-use crate::flaw::Flaw;
-use crate::id::OpId;
-use crate::internal::Output;
-use crate::key::Key;
-use crate::startup::Verdict;
-use crate::storage::{Page, StorageError};
-use crate::version::Siblings;
+use crate::env::cx::Cx;
+use crate::env::startup::Verdict;
+use crate::io::boundary::output::Output;
+use crate::io::storage::{Page, StorageError};
+use crate::model::flaw::Flaw;
+use crate::model::id::OpId;
+use crate::model::key::Key;
+use crate::model::version::Siblings;
 
 impl Machines {
     /// Call this after each answer from a peer, and after each step of the rescue.

@@ -1,23 +1,25 @@
-//! Puts that [start with a get](crate::coordinator::ConditionalPut).
+//! Puts that [start with a get](crate::machines::coordinator::ConditionalPut).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use super::Machines;
-use crate::boundary::{Answer, ClientError, Condition, QuorumKind, ReadOptions};
-use crate::coordinator::copy_checks::{CheckedCopy, CopyChecks, DotsMessage};
-use crate::coordinator::quorum::GetNeeds;
-use crate::coordinator::{
-    Caller, CheckedPut, ConditionalPut, GetCaller, PutRequest, ReadPurpose, Reports, answer_caller,
+use crate::env::cx::{Caller, Cx};
+use crate::env::pending_storage::Waiter;
+use crate::env::reports::Reports;
+use crate::io::boundary::{Answer, ClientError, Condition, QuorumKind, ReadOptions};
+use crate::io::message::envelope::DotsMessage;
+use crate::io::quorum::GetNeeds;
+use crate::machines::coordinator::copy_checks::{CheckedCopy, CopyChecks};
+use crate::machines::coordinator::{
+    CheckedPut, ConditionalPut, GetCaller, PutRequest, ReadPurpose, answer_caller,
 };
-use crate::cx::Cx;
-use crate::datatype::Op;
-use crate::flaw::Flaw;
-use crate::id::{NodeId, OpId};
-use crate::pending_storage::Waiter;
-use crate::replica::WriteContent;
-use crate::time::Instant;
-use crate::version::Siblings;
+use crate::model::datatype::Op;
+use crate::model::flaw::Flaw;
+use crate::model::id::{NodeId, OpId};
+use crate::model::record::WriteContent;
+use crate::model::time::Instant;
+use crate::model::version::Siblings;
 
 impl Machines {
     /// Reads the key before a data type operation, because this node's copy may lack acknowledged writes.

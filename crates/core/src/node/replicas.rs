@@ -2,13 +2,13 @@
 //! that asked.
 
 use super::Machines;
-use crate::cx::Cx;
-use crate::flaw::UNFENCED;
-use crate::id::{NodeId, OpId};
-use crate::message::{ReplicaError, ReplicaMessage};
-use crate::peer_requests::Requester;
-use crate::replica::ReplicaServer;
-use crate::version::Siblings;
+use crate::env::cx::Cx;
+use crate::env::peer_requests::Requester;
+use crate::io::message::{ReplicaError, ReplicaMessage};
+use crate::machines::replica::ReplicaServer;
+use crate::model::flaw::UNFENCED;
+use crate::model::id::{NodeId, OpId};
+use crate::model::version::Siblings;
 
 impl Machines {
     pub(super) fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {

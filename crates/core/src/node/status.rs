@@ -3,15 +3,16 @@
 use alloc::vec::Vec;
 
 use super::Node;
-use crate::background::BackgroundStatus;
-use crate::bucket::{Bucket, EffectiveProps};
-use crate::id::NodeId;
-use crate::import;
-use crate::key::Key;
-use crate::membership::{BootId, Cluster, ClusterDigest, IgnoredSwimMessages, NotReadyReason};
-use crate::replica::HintTotal;
-use crate::ring::RingVersion;
-use crate::time::{Instant, Now};
+use crate::env::background::BackgroundStatus;
+use crate::env::swim::IgnoredSwimMessages;
+use crate::io::config::HintTotal;
+use crate::io::import;
+use crate::model::bucket::{Bucket, EffectiveProps};
+use crate::model::id::NodeId;
+use crate::model::key::Key;
+use crate::model::membership::{BootId, Cluster, ClusterDigest, MemberStatus, NotReadyReason};
+use crate::model::ring::RingVersion;
+use crate::model::time::{Instant, Now};
 
 /// A read-only view of a node, for monitoring and tests. It borrows the node and copies nothing.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +42,7 @@ impl<'a> Status<'a> {
     }
 
     /// Returns whether the request `call` is queued until the node is ready, or has its clock readings.
-    pub fn is_waiting(&self, call: crate::id::CallId) -> bool {
+    pub fn is_waiting(&self, call: crate::model::id::CallId) -> bool {
         self.node.machines.waiting_clients.iter().any(|waiting| waiting.request.call == call)
     }
 
@@ -103,7 +104,7 @@ impl<'a> Status<'a> {
     }
 
     /// Returns why this node has just sent the read or write `op` to a replica.
-    pub fn purpose_of(&self, op: crate::id::OpId) -> crate::Purpose {
+    pub fn purpose_of(&self, op: crate::model::id::OpId) -> crate::env::peer_requests::Purpose {
         self.node.env.peer_requests.purpose(op)
     }
 
@@ -242,5 +243,16 @@ impl<'a> Status<'a> {
     /// Returns whether no membership or ring change is in progress, as far as this node knows.
     pub fn membership_idle(&self) -> bool {
         self.node.machines.gossip.is_idle(&self.node.env.cluster, self.node())
+    }
+}
+
+impl Status<'_> {
+    /// Returns the nodes that do not answer requests, and those to which the driver's connection
+    /// `has_failed`. A joining node need not answer.
+    pub fn unreachable(&self, has_failed: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+        let cluster = self.cluster();
+        let silent = [self.down(), self.suspected()].concat();
+        let is_silent = |node| silent.contains(&node) && cluster.status(node) != Some(MemberStatus::Joining);
+        cluster.remaining_nodes().filter(|node| is_silent(*node) || has_failed(*node)).collect()
     }
 }

@@ -6,17 +6,20 @@
 use alloc::vec::Vec;
 
 use super::Machines;
-use crate::anti_entropy::ExchangeServer;
-use crate::coordinator::copy_checks::CopyChecks;
-use crate::cx::Cx;
-use crate::flaw::Flaw;
-use crate::internal::{Change, Event, StorageCompletion, Update};
-use crate::key::Key;
-use crate::message::ReplicaError;
-use crate::pending_storage::{UnsyncedUpdate, Waiter};
-use crate::replica::{Reaper, ReplicaServer, UpdateError};
-use crate::storage::{RecordSummary, StorageError, Ticket};
-use crate::version::{Digest, Siblings};
+use crate::env::cx::Cx;
+use crate::env::pending_storage::{UnsyncedUpdate, Waiter};
+use crate::io::boundary::event::Event;
+use crate::io::message::ReplicaError;
+use crate::io::storage::completion::StorageCompletion;
+use crate::io::storage::{RecordSummary, StorageError, Ticket};
+use crate::machines::anti_entropy::ExchangeServer;
+use crate::machines::coordinator::copy_checks::CopyChecks;
+use crate::machines::reap::Reaper;
+use crate::machines::replica::ReplicaServer;
+use crate::model::flaw::Flaw;
+use crate::model::key::Key;
+use crate::model::record::{Change, Update, UpdateError};
+use crate::model::version::{Digest, Siblings};
 
 impl Machines {
     pub(super) fn on_storage(&mut self, cx: &mut Cx, completion: StorageCompletion) {

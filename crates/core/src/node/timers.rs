@@ -1,12 +1,13 @@
 //! Routes each expired timer to its state machine.
 
 use super::Machines;
-use crate::coordinator::Reports;
-use crate::cx::Cx;
-use crate::deadlines::Timer;
-use crate::listing::ListingError;
-use crate::membership::{self, WorkInProgress};
-use crate::ring::RingVersion;
+use crate::env::cx::Cx;
+use crate::env::deadlines::Timer;
+use crate::env::liveness;
+use crate::env::reports::Reports;
+use crate::machines::gossip::WorkInProgress;
+use crate::model::listing::ListingError;
+use crate::model::ring::RingVersion;
 
 impl Machines {
     pub(super) fn on_timeout(&mut self, cx: &mut Cx) {
@@ -69,7 +70,7 @@ impl Machines {
             Timer::Rebuild => self.rebuilder.on_timer(cx),
             Timer::Gossip => self.on_gossip_timer(cx),
             Timer::Reports => Reports::on_timer(cx),
-            Timer::Probe => membership::on_probe_timer(cx),
+            Timer::Probe => liveness::on_probe_timer(cx),
             Timer::Listing(call) => self.listings.end(cx, call, ListingError::Timeout),
             Timer::ListingPage(op) => self.listings.on_page_timeout(cx, op),
         }

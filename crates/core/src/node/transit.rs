@@ -1,9 +1,9 @@
-//! Routes a report of [bytes in transit](crate::transit) to the state machine that waits for them.
+//! Routes a report of [bytes in transit](crate::env::transit) to the state machine that waits for them.
 
 use super::Machines;
-use crate::cx::Cx;
-use crate::id::{NodeId, OpId};
-use crate::peer_requests::Requester;
+use crate::env::cx::Cx;
+use crate::env::peer_requests::Requester;
+use crate::model::id::{NodeId, OpId};
 
 impl Machines {
     pub(super) fn on_in_transit(&mut self, cx: &mut Cx, peer: NodeId, op: OpId) {

@@ -3,11 +3,13 @@
 use super::observers::{Adapter, Observers};
 use super::scenario::Scenario;
 use super::shrink::Trial;
-pub use crate::internal::application::{
-    AppInput, Application, AttemptFailure, Cluster, EPOCH_NS, Link, Ticket, operation_in_words,
-};
+use crate::internal;
+use crate::report::Report;
+pub use crate::run::application::{Application, Cluster, EPOCH_NS, Link};
 use crate::scenario::FurtherKeys;
-use crate::{Report, internal};
+pub use crate::trace::operation_in_words;
+pub use crate::workload::AttemptFailure;
+pub use crate::workload::application::{AppInput, Ticket};
 
 #[deprecated(since = "0.1.2", note = "ignores the additional keys of a file; use `run_with_keys`")]
 pub fn run<'a>(

@@ -2,14 +2,16 @@
 
 use cartwheel_core::internal::Frozen;
 
-#[expect(deprecated, reason = "programs for earlier releases call them")]
-pub use super::deprecated::{explain, with_listed_faults};
 use super::scenario::Scenario;
 use super::shrink::Symptom;
-use crate::Report;
-pub use crate::internal::cause::{Cause, Effort, Sentence};
-use crate::internal::{self, cause};
+use crate::explain::cause;
+use crate::internal;
+use crate::report::Report;
 use crate::trace::Recording;
+
+#[expect(deprecated, reason = "programs for earlier releases call them")]
+pub use super::deprecated::{explain, with_listed_faults};
+pub use crate::explain::cause::{Cause, Effort, Sentence};
 
 /// Returns the violation to explain for this run. Lost writes that the scenario expects are considered last.
 pub fn symptom(report: &Report) -> Option<Symptom> {

@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use cartwheel_core::internal::Frozen;
 
-use super::checks::Counter;
+use super::scenario::Scenario;
+use crate::report::Counter;
+use crate::search::corpus::{self, Mark};
+use crate::streams::Stream;
+
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
 #[doc(hidden)]
 pub use super::former_names::Kept;
-use super::scenario::Scenario;
-pub use crate::internal::corpus::GENERATION;
-use crate::internal::corpus::{self, Mark};
-use crate::streams::Stream;
+pub use crate::search::corpus::GENERATION;
 
 /// The scenarios whose runs were the first to reach a rare state, or to push a counter to a new power of two.
 #[derive(Clone, Debug, Default)]

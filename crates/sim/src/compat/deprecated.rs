@@ -1,13 +1,13 @@
 //! Deprecated functions that run a [`Scenario`]. They also accept a [`ScenarioFile`] through `Deref`, but
 //! then ignore its additional keys.
 
-use super::cause::{Cause, Effort};
 use super::observers::{Adapter, Observers};
 use super::scenario::{Scenario, ScenarioFile};
 use super::shrink::ShrinkResult;
-use crate::Report;
-use crate::museum::PlantedBugResult;
-use crate::replay::{Question, ReplayError, Situation};
+use crate::explain::cause::{Cause, Effort};
+use crate::report::Report;
+use crate::run::replay::{Question, ReplayError, Situation};
+use crate::search::museum::PlantedBugResult;
 use crate::streams::Streams;
 use crate::trace::Recording;
 use crate::workload::Clients;

@@ -1,9 +1,9 @@
 //! The released faults, and the released `[nemesis]` section.
 
+use super::serde_as_open;
 use cartwheel_core::internal::{Frozen, frozen_enum};
 use serde::{Deserialize, Serialize};
 
-use super::serde_as_open;
 use crate::internal;
 use crate::scenario::{Probability, QuorumSpec, Span, TypeStep};
 

@@ -8,14 +8,17 @@ use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Answer, ClientError, Input, Output};
 
-use crate::corpus::KeptScenario;
-use crate::replay::{HomeHints, PendingMessage};
-use crate::report::page::{PageHead, write_with_head};
-use crate::scenario::{Promise, VisitSpec};
+use crate::compat::corpus::KeptScenario;
+use crate::compat::observers::{NodeEvent, Observers};
+use crate::compat::scenario::{Scenario, ScenarioFile};
+use crate::explain::page::{PageHead, write_with_head};
+use crate::report::Promise;
+use crate::report::Report;
+use crate::run::replay::{HomeHints, PendingMessage};
+use crate::scenario::VisitSpec;
 use crate::streams::SplitMix64;
 use crate::trace::{MergedTrace, Recording, TraceFilter, TraceMerger};
 use crate::workload::{Clients, NextStep, OutgoingRequest, Truth, WriteSet};
-use crate::{NodeEvent, Observers, Report, Scenario, ScenarioFile};
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `KeptScenario`")]
@@ -63,11 +66,11 @@ pub type HintsFor = HomeHints;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `NodeEvent`")]
-pub use crate::NodeEvent as Lived;
+pub use crate::compat::observers::NodeEvent as Lived;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `TimelineEntry`")]
-pub type Moment = crate::TimelineEntry;
+pub type Moment = crate::report::timeline::TimelineEntry;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `VisitAction`")]
@@ -79,22 +82,22 @@ pub type Broken = crate::report::Violations;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `FailurePolicy`")]
-pub use crate::fuzz::FailurePolicy as OnFailure;
+pub use crate::search::fuzz::FailurePolicy as OnFailure;
 
 /// Two types were called `Shown`, so one alias needs its own module.
 pub mod museum {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `PlantedBugResult`")]
-    pub type Shown = crate::museum::PlantedBugResult;
+    pub type Shown = crate::search::museum::PlantedBugResult;
 }
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `SearchResult`")]
-pub type Found = crate::museum::SearchResult;
+pub type Found = crate::search::museum::SearchResult;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `ShrinkResult`")]
-pub type Shrunk = crate::shrink::ShrinkResult;
+pub type Shrunk = crate::compat::shrink::ShrinkResult;
 
 #[doc(hidden)]
 #[deprecated(note = "use `ScenarioFile::run_observed` with `Observers::now_ns`")]

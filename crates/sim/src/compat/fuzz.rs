@@ -5,14 +5,17 @@ use std::collections::BTreeMap;
 use cartwheel_check::Judgement;
 use cartwheel_core::internal::Frozen;
 
-use super::checks::{Counter, released_entries};
+use super::checks::released_entries;
 use super::corpus::Corpus;
+use super::scenario::{Scenario, ScenarioFile};
+use crate::internal;
+use crate::report::Counter;
+use crate::report::Report;
+use crate::search::fuzz as open;
+
 #[doc(hidden)]
 pub use super::former_names::OnFailure;
-use super::scenario::{Scenario, ScenarioFile};
-use crate::Report;
-pub use crate::internal::fuzz::{FailurePolicy, Shard};
-use crate::internal::{self, fuzz as open};
+pub use crate::search::fuzz::{FailurePolicy, Shard};
 
 /// The combined results of running many seeds.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -10,13 +10,14 @@ use cartwheel_core::ring::{Ring, RingError};
 use super::faults::Fault;
 use super::observers::{Adapter, Observers};
 use super::scenario::{Scenario, ScenarioFile};
-use crate::cause::{Cause, Effort};
-use crate::museum::PlantedBugResult;
-use crate::replay::{Question, ReplayError, Situation};
+use crate::explain::cause::{Cause, Effort};
+use crate::internal;
+use crate::report::Report;
+use crate::run::replay::{Question, ReplayError, Situation};
 use crate::scenario::parse::read;
 use crate::scenario::{PlantedBug, RequestFile, ScenarioError, Sites};
+use crate::search::museum::PlantedBugResult;
 use crate::trace::Recording;
-use crate::{Report, internal};
 
 impl ScenarioFile {
     /// Reads and validates a file, like [`Self::parse`]. If the file cannot be read, the error has no line or

@@ -4,9 +4,9 @@ use cartwheel_core::internal::Frozen;
 
 use super::faults::{Fault, NemesisSpec};
 use super::scenario::Scenario;
-use crate::internal::nemesis;
 use crate::scenario::ClusterSpec;
 use crate::streams::Streams;
+use crate::world::nemesis;
 
 /// Generates random faults within a [`Budget`]. The caller injects them.
 #[derive(Debug)]

@@ -7,8 +7,9 @@ use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{Boot, Config, Input, NodeConfig, NodeInput, Output};
 
 use super::scenario::Scenario;
+use crate::internal;
+use crate::report::operations::OperationRow;
 use crate::trace::Recording;
-use crate::{OperationRow, internal};
 
 /// Callbacks and flags for observing a run. Observing never changes the course of a run. Start from
 /// `default()`, and set the fields you need.

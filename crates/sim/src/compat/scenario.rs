@@ -3,18 +3,20 @@
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
+use super::serde_as_open;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::internal::Frozen;
 use cartwheel_core::read_policy::CustomReadPolicy;
 use serde::{Deserialize, Serialize};
 
-use super::checks::{Counter, open_counts, released_entries};
+use super::checks::{open_counts, released_entries};
 use super::faults::{Fault, NemesisSpec};
-use super::serde_as_open;
 use crate::internal;
+use crate::report::Counter;
+use crate::scenario::origin::Origin;
 use crate::scenario::{
     AppVisit, ClockSpec, ClusterSpec, DiskSpec, ExpirySpec, FurtherKeys, ListingSpec, MuseumSpec,
-    NetworkSpec, Origin, Probability, Span, VisitSpec, WorkloadSpec, ZoneSpec,
+    NetworkSpec, Probability, Span, VisitSpec, WorkloadSpec, ZoneSpec,
 };
 
 /// The full contents of a scenario file. Dereferences to [`Scenario`].

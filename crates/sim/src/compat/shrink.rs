@@ -6,15 +6,16 @@ use std::fmt;
 use cartwheel_check::{Guarantee, Judge, Violation};
 use cartwheel_core::internal::{Frozen, frozen_enum};
 
-use super::checks::Promise;
+use super::scenario::{Scenario, ScenarioFile};
+use crate::report::Promise;
+use crate::report::Report;
+use crate::search::shrink as open;
+
 #[expect(deprecated, reason = "programs for earlier releases call it")]
 pub use super::deprecated::shrink;
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
 #[doc(hidden)]
 pub use super::former_names::Shrunk;
-use super::scenario::{Scenario, ScenarioFile};
-use crate::Report;
-use crate::internal::shrink as open;
 
 /// Runs a candidate scenario with a seed. Returns whether it fails like the original run, and its report.
 pub type Trial<'a> = &'a mut dyn FnMut(&Scenario, u64) -> (bool, Report);

@@ -2,7 +2,7 @@
 //! combinations are tested too.
 
 use super::scenario::{Scenario, ScenarioFile};
-use crate::internal::swarm;
+use crate::search::swarm;
 
 /// Returns the scenario for `seed`. Its faults stay within the budget, so every failing run is a bug.
 pub fn file(seed: u64) -> ScenarioFile {

@@ -8,15 +8,17 @@ use cartwheel_core::internal::Frozen;
 use cartwheel_core::message::Message;
 use cartwheel_core::{Input, Node, Output};
 
-use super::cause::Cause;
-use super::checks::{Counter, released_entries};
+use super::checks::released_entries;
 use super::scenario::{Scenario, ScenarioFile};
-use crate::Report;
-use crate::replay::View;
-use crate::report::page::{PageHead, write_run};
+use crate::explain::cause::Cause;
+use crate::explain::page::{PageHead, write_run};
+use crate::report::Counter;
+use crate::report::Report;
+use crate::run::replay::View;
 use crate::streams::Streams;
-use crate::trace::{Recording, TraceDigest, TraceMerger, message_size};
+use crate::trace::{Recording, TraceDigest, TraceMerger};
 use crate::workload::Clients;
+use crate::world::network::message_role::message_size;
 
 impl TraceDigest {
     /// Adds an input to the digest, and returns its size in bytes.

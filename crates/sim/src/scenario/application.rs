@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{KindSpec, Probability, RequestMix, ScenarioError, Span};
-use crate::internal::{ExpectSpec, Scenario};
+use crate::scenario::expect::ExpectSpec;
+use crate::scenario::file::Scenario;
 
 /// The timeouts and limits, which default to those of a real node. Background work keeps the simulator's pace,
 /// which the `settle` times of scenarios assume.

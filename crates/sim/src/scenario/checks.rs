@@ -5,12 +5,15 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use cartwheel_core::datatype::{DEFERRED_MAX, REQUESTS_MAX};
+use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN, ReapLimits};
 use cartwheel_core::ring::Ring;
-use cartwheel_core::{InvalidRequest, Quorum, id::NodeId};
+use cartwheel_core::{InvalidRequest, Quorum};
 
 use super::{DiskSpec, PlantedBug, Span};
-use crate::internal::{Fault, Promise, Scenario};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
 
 const NODES_MAX: u32 = 1_000;
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Probability;
 use super::checks::check_range;
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 
 /// The additional keys of the `[network]` section.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use cartwheel_core::{Config, NodeConfig};
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterSpec, QuorumSpec, Span, TargetSpec};
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 
 /// The source of the settings that a scenario does not state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,7 +101,7 @@ impl Scenario {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulator::nodes::process::config;
+    use crate::world::nodes::process::config;
 
     fn parse(cluster: &str) -> Scenario {
         let head = "name = 'a'\nabout = ''\nduration = '1s'\nsettle = '1m'";

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::Probability;
-use crate::internal::Counter;
+use crate::scenario::counter::Counter;
 
 /// The `[expect]` section. By default, no acknowledged write may be lost, and the replicas of each key must
 /// be equal at the end.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::checks::check_range;
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 
 /// The `[expiry]` section. All times are whole seconds, and 0 means no expiry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,9 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     AppVisit, ClockSpec, ClusterSpec, DiskSpec, ExpirySpec, FurtherKeys, ListingSpec, MuseumSpec,
-    NetworkSpec, Origin, ReadPolicySpec, Span, VisitSpec, WorkloadSpec, ZoneSpec, millis,
+    NetworkSpec, ReadPolicySpec, Span, VisitSpec, WorkloadSpec, ZoneSpec, millis,
 };
-use crate::internal::{DiskDamage, ExpectSpec, Fault, NemesisSpec};
+use crate::scenario::expect::ExpectSpec;
+use crate::scenario::faults::{DiskDamage, Fault};
+use crate::scenario::nemesis::NemesisSpec;
+use crate::scenario::origin::Origin;
 
 /// The full contents of a scenario file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -12,9 +12,9 @@ use cartwheel_core::membership::Share;
 use cartwheel_core::ring::{HOMES_MAX, PREFERENCE_LIST_MAX, Partition, Ring, RingEpoch, RingError};
 
 use super::ClusterSpec;
-use crate::internal::Scenario;
-use crate::node_index::NodeIndex;
-use crate::simulator::streams::Streams;
+use crate::scenario::file::Scenario;
+use crate::streams::Streams;
+use crate::util::node_index::NodeIndex;
 
 impl Scenario {
     /// Returns the ring that the founding members start with. Each node's ID is its number.
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     fn first_ring(cluster: ClusterSpec) -> Ring {
-        Scenario { cluster, zone: Vec::new(), ..crate::internal::swarm::scenario(0) }.first_ring().unwrap()
+        Scenario { cluster, zone: Vec::new(), ..crate::search::swarm::scenario(0) }.first_ring().unwrap()
     }
 
     #[test]

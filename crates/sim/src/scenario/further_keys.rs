@@ -7,8 +7,9 @@ use super::{
     FurtherNetworkKeys, LeaderReads, PlantedBug, Probability, RateChange, Replication, RequestFile, Routing,
     SlowDisk, Span,
 };
+
 #[cfg(doc)]
-use crate::ScenarioFile;
+use crate::compat::scenario::ScenarioFile;
 
 /// The additional keys of a scenario file, for which [`Scenario`](crate::Scenario) has no field. Each is
 /// `None` unless the file sets it.

@@ -2,6 +2,8 @@
 
 #![allow(missing_docs, reason = "the undocumented fields are self-explanatory")]
 
+mod sampling;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Span, millis};

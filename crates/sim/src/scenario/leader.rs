@@ -4,7 +4,7 @@ use cartwheel_core::Quorum;
 use serde::{Deserialize, Serialize};
 
 use super::{ContextSpec, DiskSpec, FurtherKeys, KindSpec, Probability, QuorumSpec, ReadPolicySpec, Span};
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 
 const FAULTS: [&str; 15] = [
     "crash",

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checks::check_range;
 use super::{ArrivalSpec, FurtherWorkloadKeys, KindSpec, RequestFile, Span, TypeSpec};
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 
 /// A real node's limit for a key with all its siblings.
 pub(crate) const VALUE_BYTES_MAX: u32 = 16 << 20;

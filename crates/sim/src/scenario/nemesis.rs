@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::units::{Probability, Span};
+
 #[cfg(doc)]
-use crate::internal::Fault;
+use crate::scenario::faults::Fault;
 
 /// Defines the faults that the nemesis can generate. Each has a kind, and a weight named after the fault.
 macro_rules! random_faults {

@@ -4,12 +4,11 @@
 //! The origin is stored as a comment, so every release can read the file, and files written by a55af26b have
 //! an origin too.
 
-use crate::internal::Scenario;
-use crate::{BUILD, Report};
+use crate::BUILD;
 
-const WRITTEN_BY: &str = "Written by cartwheel ";
-const WITH_DIGEST: &str = ", with the trace digest ";
-const WITH_FLAW: &str = " --flaw ";
+pub(crate) const WRITTEN_BY: &str = "Written by cartwheel ";
+pub(crate) const WITH_DIGEST: &str = ", with the trace digest ";
+pub(crate) const WITH_FLAW: &str = " --flaw ";
 
 /// The comment written by releases before a55af26b, which does not identify a build.
 const REPLAY: &str = "Replay: cartwheel sim run ";
@@ -19,9 +18,9 @@ const REPLAY: &str = "Replay: cartwheel sim run ";
 pub struct Origin {
     version: Option<String>,
     commit: Option<String>,
-    digest: Option<String>,
-    flaw: Option<String>,
-    seed: u64,
+    pub(crate) digest: Option<String>,
+    pub(crate) flaw: Option<String>,
+    pub(crate) seed: u64,
 }
 
 impl Origin {
@@ -29,14 +28,9 @@ impl Origin {
     pub fn flaw(&self) -> Option<&str> {
         self.flaw.as_deref()
     }
-    /// Returns the comment, without its `#`, for a file that reproduces the run of `report`.
-    pub fn comment(report: &Report) -> String {
-        let flaw = report.flaw.as_ref().map(|flaw| format!(" under{WITH_FLAW}{flaw}")).unwrap_or_default();
-        format!("{WRITTEN_BY}{BUILD}{WITH_DIGEST}{}{flaw}.", report.trace_digest)
-    }
 
     /// Extracts the origin from a file's comments. `seed` is the file's seed.
-    pub(super) fn read(text: &str, seed: u64) -> Option<Self> {
+    pub(crate) fn read(text: &str, seed: u64) -> Option<Self> {
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
         let comments: Vec<&str> =
             lines.filter_map(|line| Some(line.strip_prefix('#')?.trim_start())).collect();
@@ -74,32 +68,6 @@ impl Origin {
         };
         Some(format!("cartwheel {name} wrote the file; {same_only}\n{install}"))
     }
-
-    /// Returns a message about whether `report` matches the recorded run. Returns `None` if the seed or
-    /// planted bug differs, or if both build and digest match.
-    pub fn compare(&self, report: &Report) -> Option<String> {
-        let digest =
-            self.digest.as_ref().filter(|_| (self.seed, &self.flaw) == (report.seed, &report.flaw))?;
-        let differs = format!("THIS RUN DIFFERS from the recorded one, whose trace digest is {digest}");
-        match (*digest == report.trace_digest, self.other_build()) {
-            (true, None) => None,
-            (true, Some(_)) => Some("this run still has the recorded trace digest".into()),
-            (false, Some(_)) => Some(differs),
-            (false, None) => {
-                Some(format!("{differs}; if you have changed the file, remove its line `{WRITTEN_BY}...`"))
-            }
-        }
-    }
-}
-
-impl Scenario {
-    /// Like [`Self::to_file`], but records the seed and [`Origin`] of `report`, which must come from a run of
-    /// this scenario.
-    pub fn to_file_of(&self, report: &Report) -> String {
-        let mut file = self.clone();
-        file.seed = Some(report.seed);
-        format!("# {}\n\n{}", Origin::comment(report), file.to_file())
-    }
 }
 
 /// Returns the version and commit at the start of `text`.
@@ -119,6 +87,8 @@ fn word(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::Report;
+    use crate::scenario::file::Scenario;
 
     fn report(digest: &str, flaw: Option<&str>) -> Report {
         Report { seed: 7, trace_digest: digest.into(), flaw: flaw.map(Into::into), ..Report::default() }

@@ -7,8 +7,9 @@ use std::path::Path;
 
 use cartwheel_toml::{Mistake, find_line};
 
-use super::{FurtherKeys, Origin, shorthand, suggestions};
-use crate::internal::Scenario;
+use super::{FurtherKeys, shorthand, suggestions};
+use crate::scenario::file::Scenario;
+use crate::scenario::origin::Origin;
 
 /// An invalid or unreadable scenario file. Displayed as `FILE:LINE: KEY: MESSAGE`, omitting the line and key
 /// if unknown.

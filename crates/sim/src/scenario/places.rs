@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Latency, PublishedLatencies};
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 
 /// A `[[zone]]` section. Nodes and clients that no zone lists are assigned round-robin.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

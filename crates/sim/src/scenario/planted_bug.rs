@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use cartwheel_core::flaw::Flaw;
 
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 
 /// A bug that tests switch on deliberately. Only `--flaw` or a program enables one, never a scenario file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Rejects scenarios that would never end, because visits take no simulated time.
 
 use super::{ArrivalSpec, KindSpec, Latency, Mix, Span, WorkloadSpec};
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 
 /// With shorter visits, a simulated second would take hours.
 const VISIT_TIME_MIN: Span = Span::from_us(1);

@@ -1,8 +1,7 @@
 //! How long a run waits for its cluster to converge.
 
-use super::Span;
-use super::file::Scenario;
-use crate::Report;
+use crate::scenario::Span;
+use crate::scenario::file::Scenario;
 
 impl Scenario {
     /// Returns the longest time in which a healthy cluster may make no visible progress.
@@ -22,7 +21,7 @@ impl Scenario {
     }
 
     /// Lets runs wait for convergence as long as the cluster makes progress.
-    pub(super) fn settle_while_progressing(&mut self) {
+    pub(crate) fn settle_while_progressing(&mut self) {
         self.settle = self.patience();
         self.further.has_default_settle = true;
     }
@@ -30,19 +29,5 @@ impl Scenario {
     /// Returns whether `settle` starts again after progress, because nobody has set it.
     pub(crate) fn settles_while_progressing(&self) -> bool {
         self.further.has_default_settle && self.settle == self.patience()
-    }
-
-    /// Repeats an unfinished run without the limit of `settle`. If it is green then, notes in `report` how long
-    /// it needs.
-    pub fn diagnose_settle(&self, report: &mut Report) {
-        let has_run_out = report.simulated_ns + 1_000_000_000 >= self.duration.ns() + self.settle.ns();
-        if report.verdict == "green" || !has_run_out || self.settles_while_progressing() {
-            return;
-        }
-        let mut patient = self.clone();
-        patient.settle_while_progressing();
-        let again = patient.run(report.seed);
-        let needed_us = again.simulated_ns.saturating_sub(self.duration.ns()) / 1_000;
-        report.measurements.settle_needed_us = (again.verdict == "green").then_some(needed_us);
     }
 }

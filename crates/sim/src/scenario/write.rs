@@ -3,7 +3,7 @@
 use toml::{Table, Value};
 
 use super::KindSpec;
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 
 /// The sections in which default values are omitted.
 const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", "expect"];

@@ -17,12 +17,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub use mutate::mutate;
-
 use super::swarm;
-use crate::explanation::report::Report;
-use crate::internal::{Counter, ExpectSpec, Scenario, Situation, State};
-use crate::simulator::streams::{Component, Streams};
+use crate::report::Report;
+use crate::report::states::{Situation, State};
+use crate::scenario::counter::Counter;
+use crate::scenario::expect::ExpectSpec;
+use crate::scenario::file::Scenario;
+use crate::streams::{Component, Streams};
+pub use mutate::mutate;
 
 /// The number of seeds in a generation. The corpus is updated only between generations.
 pub const GENERATION: usize = 64;

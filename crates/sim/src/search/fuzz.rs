@@ -9,8 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use cartwheel_check::Judgement;
 
 use super::corpus::{Corpus, GENERATION};
-use crate::explanation::report::Report;
-use crate::internal::{Counter, Scenario};
+use crate::report::Report;
+use crate::scenario::counter::Counter;
+use crate::scenario::file::Scenario;
 
 /// The combined results of a campaign's runs.
 #[derive(Clone, Debug, Default, PartialEq)]

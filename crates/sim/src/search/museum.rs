@@ -9,14 +9,16 @@ use cartwheel_core::flaw::Flaw;
 use serde::{Deserialize, Serialize};
 
 use super::fuzz::{FailurePolicy, fuzz};
-use super::shrink::Symptom;
+use crate::report::symptom::Symptom;
+use crate::scenario::PlantedBug;
+use crate::scenario::file::Scenario;
+use crate::search::swarm;
+
 #[expect(deprecated, reason = "programs for earlier releases call it")]
 pub use crate::compat::deprecated::show;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use crate::compat::former_names::{Found, museum::Shown};
-use crate::internal::{Scenario, swarm};
-use crate::scenario::PlantedBug;
 
 /// A comparison of the oracles that must detect a planted bug with those that did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

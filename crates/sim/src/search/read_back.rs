@@ -1,8 +1,8 @@
 //! A check that a saved scenario reproduces the run that it was saved from.
 
-use crate::Report;
-use crate::internal::Scenario;
-use crate::internal::shrink::Symptom;
+use crate::report::Report;
+use crate::report::symptom::Symptom;
+use crate::scenario::file::Scenario;
 
 impl Scenario {
     /// Parses and runs `text`, which was saved from the run of this scenario that produced `report`. The run

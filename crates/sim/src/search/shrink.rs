@@ -17,18 +17,16 @@
 mod aimed;
 pub mod application;
 mod ddmin;
-mod failure;
 mod settings;
 mod steps;
-mod symptom;
 
 use std::collections::BTreeMap;
 
-pub use failure::Failure;
-pub use symptom::Symptom;
-
-use crate::explanation::report::Report;
-use crate::internal::{ExpectSpec, Scenario};
+use crate::report::Report;
+pub use crate::report::failure::Failure;
+pub use crate::report::symptom::Symptom;
+use crate::scenario::expect::ExpectSpec;
+use crate::scenario::file::Scenario;
 use crate::scenario::{Probability, Span};
 
 /// The smallest failing run that shrinking found.

@@ -32,9 +32,9 @@ mod variation;
 mod workload;
 
 pub(crate) use self::variation::vary;
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{Probability, TypeSpec};
-use crate::simulator::streams::{Component, Stream, Streams};
+use crate::streams::{Component, Stream, Streams};
 
 /// The name of every scenario in the general swarm.
 pub(crate) const NAME: &str = "swarm";

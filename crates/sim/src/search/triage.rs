@@ -1,9 +1,9 @@
 //! Classification of failures, using the shrinker's definition of failing in the same way.
 
-use crate::explanation::cause::Mechanism;
-use crate::explanation::report::Report;
-use crate::internal::Scenario;
-use crate::internal::shrink::Failure;
+use crate::explain::cause::Mechanism;
+use crate::report::Report;
+use crate::report::failure::Failure;
+use crate::scenario::file::Scenario;
 
 /// The check that a run fails, and the kind of its cause. Runs of the same kind may differ in their nodes,
 /// keys and times.

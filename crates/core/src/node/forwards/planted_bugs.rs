@@ -1,7 +1,7 @@
-//! The [planted bugs](crate::flaw) in the receiver of a forwarded put.
+//! The [planted bugs](crate::model::flaw) in the receiver of a forwarded put.
 
-use crate::time::WallTime;
-use crate::version::Context;
+use crate::model::time::WallTime;
+use crate::model::version::Context;
 
 /// Removes the time from `context`, so that the write is timestamped on arrival.
 pub(super) fn without_time(context: Context) -> Context {

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::internal::{Fault, Scenario};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
 use crate::scenario::{KindSpec, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 const FAULTS_MAX: usize = 40;
 /// The number of attempts to find a mutation within the fault budget.

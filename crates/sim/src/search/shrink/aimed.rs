@@ -1,8 +1,8 @@
 //! Shrinking of faults that are triggered by an event.
 
 use super::Search;
-use crate::internal::{Fault, Trigger};
 use crate::scenario::Span;
+use crate::scenario::faults::{Fault, Trigger};
 
 /// Removes the parts of each `after` fault one by one, then tests whether the remaining parts need the
 /// trigger at all.

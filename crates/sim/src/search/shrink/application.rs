@@ -3,9 +3,9 @@
 use super::ddmin::remove_parts;
 use super::settings::remove_settings;
 use super::{Search, Size, Trial, steps};
-use crate::explanation::report::Report;
-use crate::internal::Scenario;
+use crate::report::Report;
 use crate::scenario::AppVisit;
+use crate::scenario::file::Scenario;
 
 const SMALL: Size = Size { visits: 6, ..Size::SMALL };
 

@@ -5,9 +5,9 @@ use toml::{Table, Value};
 
 use super::Search;
 use super::ddmin::remove_parts;
-use crate::internal::Scenario;
-use crate::latency::Latency;
 use crate::scenario::Span;
+use crate::scenario::file::Scenario;
+use crate::scenario::latency::Latency;
 
 /// The tables whose keys are removed one by one, besides that of the workload's kind.
 const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", "requests"];

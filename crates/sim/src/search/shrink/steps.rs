@@ -6,8 +6,10 @@ use cartwheel_check::Violation;
 use super::aimed::simplify_aimed_faults;
 use super::ddmin::remove_parts;
 use super::settings::remove_settings;
-use super::{Failure, Search, Size};
-use crate::internal::{Fault, Scenario};
+use super::{Search, Size};
+use crate::report::failure::Failure;
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
 use crate::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
 use crate::streams::Streams;
 use crate::workload::Keyspace;
@@ -490,7 +492,7 @@ mod tests {
 
     #[test]
     fn on_a_smaller_ring_nodes_keep_their_roles_for_the_key() {
-        let mut scenario = crate::internal::swarm::scenario(1);
+        let mut scenario = crate::search::swarm::scenario(1);
         scenario.cluster = ClusterSpec { n: 3, ..ClusterSpec::of(8) };
         let at = Span::default();
         let lasts = Span::from_ms(1);

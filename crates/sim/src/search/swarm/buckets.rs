@@ -3,9 +3,10 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
-use crate::internal::{Fault, Scenario};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
 use crate::scenario::{ClockSpec, KindSpec, QuorumSpec, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// For one seed in four, gives each bucket 1 to N homes at the start and makes membership changes more
 /// likely.

@@ -3,9 +3,9 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, Span, TargetSpec};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {
     // Most bugs need few nodes and partitions, whereas background traffic grows with both.

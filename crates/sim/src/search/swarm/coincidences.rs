@@ -1,10 +1,11 @@
 //! How often faults coincide with rare protocol states.
 
 use super::{pick, tenths};
-use crate::internal::{NemesisSpec, Scenario};
 use crate::scenario::Span;
-use crate::simulator::nemesis::lossy_nodes;
-use crate::simulator::streams::Stream;
+use crate::scenario::file::Scenario;
+use crate::scenario::nemesis::NemesisSpec;
+use crate::streams::Stream;
+use crate::world::nemesis::lossy_nodes;
 
 /// Also adds coinciding faults to scenarios with stale disks and no random faults, because those reach the
 /// rarest states. Clusters that grow from one or two nodes are excluded: they must finish growing before they

@@ -3,9 +3,9 @@
 
 use super::small_limits::is_light;
 use super::{large_values, pick};
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{DiskSpec, KindSpec, NetworkSpec, Probability, TypeSpec};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// The approximate size of a request without padding.
 const REQUEST_BYTES: u64 = 100;

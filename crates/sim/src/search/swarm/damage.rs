@@ -4,9 +4,11 @@ use cartwheel_core::Quorum;
 
 use super::pick;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
-use crate::internal::{DiskDamage, Fault, NemesisSpec, Scenario};
+use crate::scenario::faults::{DiskDamage, Fault};
+use crate::scenario::file::Scenario;
+use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::{QuorumSpec, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// Damages a block on every node. One node is cut off for a while, so that many writes have only two copies
 /// when the damage occurs.

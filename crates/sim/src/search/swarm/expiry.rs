@@ -2,9 +2,10 @@
 
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
-use crate::internal::{Fault, Scenario};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
 use crate::scenario::{ArrivalSpec, ClockSpec, ExpirySpec, KindSpec, ListingSpec, Probability, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// For one seed in six, makes values expire. Half of these seeds have exact clocks, so that no clock error
 /// excuses an early or late expiry. Independently, half of them have one clock that is off by a day.

@@ -1,9 +1,10 @@
 //! A random nemesis: how often it injects each kind of fault.
 
 use super::{pick, tenths};
-use crate::internal::{NemesisSpec, Scenario};
 use crate::scenario::Span;
-use crate::simulator::streams::Stream;
+use crate::scenario::file::Scenario;
+use crate::scenario::nemesis::NemesisSpec;
+use crate::streams::Stream;
 
 /// A nemesis weight, and the values from which it is picked uniformly.
 pub(super) struct Weight(fn(&mut NemesisSpec) -> &mut u32, &'static [u32]);

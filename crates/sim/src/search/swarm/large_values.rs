@@ -2,8 +2,8 @@
 //! deltas.
 
 use super::pick;
-use crate::internal::Scenario;
-use crate::simulator::streams::Stream;
+use crate::scenario::file::Scenario;
+use crate::streams::Stream;
 
 /// The number of elements at which a value reaches the size limit, if the scenario has one.
 const ELEMENTS_MAX: u32 = 10;

@@ -1,9 +1,10 @@
 //! Listings, and buckets whose replica count rises while they run.
 
 use super::pick;
-use crate::internal::{Fault, Scenario};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
 use crate::scenario::{ListingSpec, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// For one seed in four, has clients list keys and buckets during the run. Some buckets with fewer than N
 /// homes are later raised to N. Their existing keys are then only on the first homes until anti-entropy has

@@ -1,9 +1,9 @@
 //! Random client routing, backoff, value sizes, rate changes and slow disks.
 
 use super::pick;
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{ArrivalSpec, KindSpec, RateChange, Routing, SlowDisk, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let keys = &mut scenario.further.workload;

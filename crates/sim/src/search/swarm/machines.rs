@@ -1,9 +1,9 @@
 //! The fault-free behaviour of disks and clocks.
 
 use super::pick;
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{ClockSpec, DiskSpec, Latency, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw_disk(stream: &mut Stream) -> DiskSpec {
     DiskSpec {

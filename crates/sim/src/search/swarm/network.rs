@@ -1,9 +1,9 @@
 //! The fault-free behaviour of the links between nodes.
 
 use super::pick;
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{Latency, NetworkSpec, Probability, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream) -> NetworkSpec {
     let median = Span::from_us(pick(stream, &[100, 1_000, 10_000]));

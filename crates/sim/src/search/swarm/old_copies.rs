@@ -6,9 +6,10 @@ use cartwheel_core::Quorum;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, resize, speed_up};
 use super::{pick, tenths};
-use crate::internal::{Fault, Scenario};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
 use crate::scenario::{KindSpec, QuorumSpec, RequestMix, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// A node restarts on a stale disk while it is cut off, and only then accepts writes with W = 1. It may
 /// restart again before it learns that its disk is stale.

@@ -3,9 +3,9 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{Latency, PublishedLatencies, ReadPolicySpec, Span, ZoneSpec};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(3) == 0 {

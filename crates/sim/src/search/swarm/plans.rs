@@ -6,9 +6,10 @@ use super::cluster::settle;
 use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{has_rollback, resize, speed_up};
-use crate::internal::{Fault, Scenario};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
 use crate::scenario::{QuorumSpec, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let cluster = &scenario.cluster;

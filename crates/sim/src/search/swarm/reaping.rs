@@ -2,11 +2,11 @@
 
 use super::service::draw_plain_cluster;
 use super::{pick, tenths};
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{
     ArrivalSpec, FurtherKeys, KindSpec, Latency, PopularitySpec, Probability, RequestMix, Span,
 };
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// For one seed in three, makes the reapers' batches and queues so small that a few tombstones fill them.
 pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {

@@ -1,9 +1,10 @@
 //! Settings and faults that make deleted records likely to come back.
 
 use super::{pick, tenths};
-use crate::internal::{NemesisSpec, Scenario};
+use crate::scenario::file::Scenario;
+use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::{Probability, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// For one seed in five, makes deleted records likely to come back: clients delete often, nodes reap
 /// tombstones early, disks lose records, and links deliver repairs after the tombstones that would supersede

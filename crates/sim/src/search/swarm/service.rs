@@ -4,12 +4,13 @@
 use super::cluster::settle;
 use super::shapes::keep_harmless_faults;
 use super::{pick, tenths};
-use crate::internal::{Fault, Scenario, Stall};
+use crate::scenario::faults::{Fault, Stall};
+use crate::scenario::file::Scenario;
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, DeviceSpec, DiskSpec, KindSpec, Latency, NetworkSpec, PopularitySpec,
     Probability, RequestMix, Span,
 };
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw_read_rule(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.further.cluster.fallbacks_fill_reads = (stream.below(8) == 0).then_some(false);

@@ -5,11 +5,13 @@ use cartwheel_core::Quorum;
 
 use super::cluster::settle;
 use super::{damage, old_copies, pick, tenths};
-use crate::internal::{Fault, NemesisSpec, Scenario};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
+use crate::scenario::nemesis::NemesisSpec;
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, KindSpec, Latency, NetworkSpec, PopularitySpec, Probability, QuorumSpec, Span,
 };
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     match stream.below(400) {

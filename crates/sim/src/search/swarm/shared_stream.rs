@@ -6,9 +6,10 @@ use super::{
     buckets, cluster, faults, listings, machines, network, old_copies, places, plans, resurrections, shapes,
     workload,
 };
-use crate::internal::{ExpectSpec, Scenario};
+use crate::scenario::expect::ExpectSpec;
+use crate::scenario::file::Scenario;
 use crate::scenario::{FurtherKeys, Span, TypeSpec};
-use crate::simulator::streams::{Component, Stream, Streams};
+use crate::streams::{Component, Stream, Streams};
 
 pub(super) fn draw(streams: Streams, data_type: Option<TypeSpec>) -> Scenario {
     let stream = &mut streams.stream(Component::Swarm);

@@ -3,12 +3,12 @@
 
 use super::small_limits::is_light;
 use super::{cluster, connections, pick};
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, Defaults, DiskSpec, FurtherClusterKeys, FurtherNetworkKeys, Latency, Routing,
     Span,
 };
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// How much longer these runs and their faults last, because real nodes wait longer.
 const SLOWDOWN: u64 = 2;

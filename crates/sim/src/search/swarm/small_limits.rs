@@ -3,9 +3,9 @@
 
 use super::shapes::{has_rollback, write_busily};
 use super::{large_values, pick};
-use crate::internal::Scenario;
+use crate::scenario::file::Scenario;
 use crate::scenario::{KindSpec, Span, TypeSpec};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw_limits(stream: &mut Stream, scenario: &mut Scenario) {
     let keys = &mut scenario.further.cluster;

@@ -5,9 +5,10 @@ use cartwheel_core::Quorum;
 use super::pick;
 use super::service::draw_plain_cluster;
 use super::shapes::{keep_harmless_faults, speed_up};
-use crate::internal::{DiskDamage, Fault, Scenario};
+use crate::scenario::faults::{DiskDamage, Fault};
+use crate::scenario::file::Scenario;
 use crate::scenario::{QuorumSpec, Span};
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 /// A node that has left rejoins under the same name. Meanwhile N is raised, an operator may cancel that, and
 /// W - 1 nodes lose data.

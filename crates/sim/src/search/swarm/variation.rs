@@ -2,11 +2,11 @@
 //! scenario.
 
 use super::cluster::{draw_digest_replies, settle};
-use super::small_limits::is_light;
-use super::{coincidences, faults, pick, reaping, small_limits, tenths, workload};
-use crate::internal::Scenario;
+use super::small_limits::{self, is_light};
+use super::{coincidences, faults, pick, reaping, tenths, workload};
 use crate::scenario::Span;
-use crate::simulator::streams::Stream;
+use crate::scenario::file::Scenario;
+use crate::streams::Stream;
 
 /// Changes one or two aspects of the settings, the workload or the nemesis.
 pub(crate) fn vary(stream: &mut Stream, scenario: &mut Scenario) {

@@ -1,13 +1,14 @@
 //! Random clients, keys and requests.
 
 use super::{DATA_TYPES, pick, tenths};
-use crate::internal::{Fault, Scenario};
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
 use crate::scenario::latency::Share;
 use crate::scenario::{
     ArrivalSpec, KindSpec, Latency, ListingSpec, Mix, PopularitySpec, Probability, RequestMix, Span,
     TypeSpec, TypeStep, WorkloadSpec,
 };
-use crate::simulator::streams::Stream;
+use crate::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
     let clients = stream.between(1, 8) as u32;

@@ -1,0 +1,77 @@
+//! Pauses between the steps of background work.
+//!
+//! No rate in records per second suits every machine, and the feedback loop reacts only once clients are
+//! waiting very long. The duration of a step, however, reflects how fast and how busy the nodes are right
+//! now, so a proportional pause leaves most of the time to clients on any machine. It also works on a joining
+//! node, which coordinates no requests and so has no latencies to measure.
+
+use core::time::Duration;
+
+use crate::model::time::Instant;
+
+/// A step that would warrant a longer pause has mostly waited for the network or a timeout, so pausing longer
+/// would not help clients.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// A few requests need no long pause. Work runs at half its speed beside a thousand requests a second.
+const PAUSE_PER_REQUEST: Duration = Duration::from_micros(500);
+
+/// The last step of an exchange, or of a pass of handoff or hint delivery.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LastStep {
+    /// The number of foreground requests up to the end of the previous step.
+    pub requests: u64,
+    pub began: Instant,
+}
+
+impl LastStep {
+    /// Returns the time that the foreground requests since the previous step could use. A node has received
+    /// `requests` in all.
+    pub(super) fn demand(self, requests: u64) -> Duration {
+        PAUSE_PER_REQUEST * u32::try_from(requests - self.requests).unwrap_or(u32::MAX)
+    }
+    /// Returns the pause after this step, which ends at `now`. Step and pause together take no longer than
+    /// `period_max`, unless the step alone does.
+    pub(super) fn pause(self, now: Instant, factor: u32, period_max: Duration) -> Duration {
+        let took = now.since(self.began);
+        took.saturating_mul(factor).min(period_max.saturating_sub(took)).min(PAUSE_MAX)
+    }
+}
+
+/// Slows down a transfer whose values a store rejects. A disk can be full for days, and the same values would
+/// otherwise be sent again and again at full speed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RejectionPause {
+    pub until: Instant,
+}
+
+impl RejectionPause {
+    /// The longest that a transfer waits after the store has recovered.
+    const MAX: Duration = Duration::from_secs(4);
+
+    /// Extends the pause by a second for each rejected megabyte.
+    pub fn extend(&mut self, now: Instant, bytes: u64) {
+        self.until = (self.until.max(now) + Duration::from_micros(bytes)).min(now + Self::MAX);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn a_pause_is_proportional_to_the_step_unless_it_reaches_a_limit() {
+        fn holds(took_us: u16, factor: u8, period_ms: u8) -> bool {
+            let took = Duration::from_micros(took_us.into());
+            let factor = u32::from(factor % 5);
+            let period_max = Duration::from_millis(period_ms.into());
+            let step = LastStep { requests: 0, began: Instant(7) };
+            let pause = step.pause(step.began + took, factor, period_max);
+            let is_allowed =
+                pause <= took * factor && pause <= PAUSE_MAX && took + pause <= period_max.max(took);
+            is_allowed && (pause == took * factor || pause == PAUSE_MAX || took + pause >= period_max)
+        }
+        cartwheel_laws::checker().tests(2_000).quickcheck(holds as fn(_, _, _) -> _);
+    }
+}

@@ -1,0 +1,147 @@
+//! Overload protection, which ensures that an overload ends when its cause does.
+//!
+//! A slow replica looks like a failed one, and the remedy for a failed one is more work: a fallback, a hint,
+//! a second message. If all replicas are slow, that work keeps them slow. Three rules prevent this:
+//!
+//! - A node admits work according to its expected wait for the store, and sheds [optional work](Work) first.
+//! - While the cluster is busy, extra work on account of replicas that are merely slow has a
+//!   [budget](RetryBudget).
+//! - A write that times out before the store has started it is dropped (`coordinator/put.rs`).
+
+mod store_queue;
+
+use core::time::Duration;
+
+pub(crate) use self::store_queue::StoreQueue;
+use crate::env::cx::Cx;
+use crate::model::id::NodeId;
+use crate::model::key::Key;
+use crate::model::time::Instant;
+
+/// The kinds of work, in the order in which a node sheds them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Work {
+    /// Work that can wait, or that helps only if a message was lost. Beyond its limit, it draws on the
+    /// budget.
+    Extra,
+    /// Work done in place of a home, which costs the cluster more than it would at the home itself.
+    Fallback,
+    /// A request on which no work has been done yet.
+    New,
+    /// The replication of a write that already has its dot. Rejecting it only postpones it, and adds a hint.
+    Replica,
+}
+
+impl Work {
+    /// Returns how long this work may wait, in sixteenths of
+    /// [`storage_wait_max`](crate::NodeConfig::storage_wait_max).
+    fn sixteenths(self) -> u32 {
+        match self {
+            Self::Extra => 1,
+            Self::Fallback => 4,
+            Self::New => 8,
+            Self::Replica => 16,
+        }
+    }
+}
+
+/// The number of requests that pay for one extra message.
+const REQUESTS_PER_RETRY: u32 = 32;
+
+/// The burst of extra messages that a full budget allows.
+const RETRIES_MAX: u32 = 16;
+
+#[derive(Debug, Default)]
+pub(crate) struct RetryBudget {
+    /// The number of requests after which the budget is full again.
+    debt: u32,
+    /// The time until which the cluster is considered busy, because a peer has rejected work.
+    busy_until: Instant,
+}
+
+impl RetryBudget {
+    pub fn on_request(&mut self) {
+        self.debt = self.debt.saturating_sub(1);
+    }
+
+    pub fn on_refusal(&mut self, now: Instant, wait_max: Option<Duration>) {
+        self.busy_until = now + wait_max.unwrap_or_default();
+    }
+
+    fn spend(&mut self) -> bool {
+        let has_enough = self.debt <= (RETRIES_MAX - 1) * REQUESTS_PER_RETRY;
+        self.debt += u32::from(has_enough) * REQUESTS_PER_RETRY;
+        has_enough
+    }
+}
+
+impl Cx<'_> {
+    pub fn admits_read(&self, key: &Key) -> bool {
+        self.admits(&self.env.pending_storage.reads, key, Work::New)
+    }
+
+    pub fn admits_update(&self, key: &Key, work: Work) -> bool {
+        self.admits(&self.env.pending_storage.updates, key, work)
+    }
+
+    /// Any work on a key of which this node is not a home counts as fallback work.
+    fn admits(&self, queue: &StoreQueue, key: &Key, work: Work) -> bool {
+        queue.admits(self.time(), Work::Fallback) || (queue.admits(self.time(), work) && self.is_home(key))
+    }
+
+    /// Returns whether this node's store has a standing queue, as opposed to a brief burst.
+    pub fn has_backlog(&self) -> bool {
+        let storage = &self.env.pending_storage;
+        [&storage.reads, &storage.updates].iter().any(|queue| !queue.admits(self.time(), Work::Extra))
+    }
+
+    /// Returns whether this node may cause one piece of [extra work](Work::Extra), and charges the budget for
+    /// it.
+    pub fn try_spend_retry_budget(&mut self) -> bool {
+        !self.is_busy() || self.env.retry_budget.spend()
+    }
+
+    /// Returns whether this node has a backlog, or a peer has just rejected work.
+    pub fn is_busy(&self) -> bool {
+        self.time() < self.env.retry_budget.busy_until || self.has_backlog()
+    }
+
+    /// Returns whether a request may try another node because `node` is late. If `node` is completely silent,
+    /// that is not extra work: the other node merely takes over its load.
+    pub fn may_replace(&mut self, node: NodeId) -> bool {
+        self.silence_of(node) >= self.env.config.replica_timeout || self.try_spend_retry_budget()
+    }
+
+    /// Returns the time since the last message from `node`.
+    pub fn silence_of(&self, node: NodeId) -> Duration {
+        self.time().since(self.env.liveness.last_heard(node))
+    }
+
+    /// Returns whether a request has used up half of its own timeout, or of the default one. From then on it
+    /// tries every means to succeed.
+    pub fn is_urgent(&self, started_at: Instant, expires_at: Instant) -> bool {
+        self.time().since(started_at) >= expires_at.since(started_at).min(self.env.config.request_timeout) / 2
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    cartwheel_laws::laws! {
+            fn extra_work_is_a_fixed_share_of_the_requests(steps: Vec<(u8, u8)>) -> bool {
+                let mut budget = RetryBudget::default();
+    let mut requests = 0;
+    let mut retries = 0;
+                steps.into_iter().all(|(new, wanted)| {
+                    (0..new).for_each(|_| budget.on_request());
+                    let granted = (0..wanted).filter(|_| budget.spend()).count() as u32;
+                    requests += u32::from(new);
+    retries += granted;
+                    granted >= (u32::from(new) / REQUESTS_PER_RETRY).min(wanted.into()) && retries <= RETRIES_MAX + requests / REQUESTS_PER_RETRY
+                })
+            }
+        }
+}

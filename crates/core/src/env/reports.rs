@@ -1,0 +1,226 @@
+//! Tells a node who is *behind*, and who is slow.
+//!
+//! Only the coordinator of a write, or the node with its hint, knows who has missed it. So a node that lists
+//! keys or changes data types asks all members. Each reports its *lags*: for how long it has had writes that
+//! another node lacks. A listing then reads from the homes with the least lag.
+//!
+//! A data type must not be changed on a copy that has missed a delete. A read of a majority of the homes finds
+//! every delete that a majority has stored. Any other delete is acknowledged only after a [delay](delete_delay),
+//! during which its coordinator reports it, or cannot report at all. Either raises a *doubt* on this node, which
+//! lasts until no member has writes for it. Reports age by whichever clock is faster, because the monotonic one
+//! stops while a machine is suspended.
+//!
+//! Reports also measure [how slow a peer is](speed).
+
+mod speed;
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+pub(crate) use self::speed::NOTABLE_DELAY;
+use crate::env::cx::Cx;
+use crate::env::deadlines::Timer;
+use crate::io::message::envelope::{Lags, Message, ReportMessage};
+use crate::model::id::{NodeId, OpId};
+use crate::model::membership::Feature;
+use crate::model::time::{Instant, Now};
+
+/// For how many request timeouts after its last change of a data type a node keeps asking for reports.
+const POLLING_TIMEOUTS: u32 = 120;
+
+/// The number of unanswered questions that a node remembers for each peer.
+const QUESTIONS_MAX: usize = 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct Reports {
+    peers: BTreeMap<NodeId, Peer>,
+    /// When this node last had reason to think that it had missed a delete, unless it has caught up since.
+    doubted_at: Option<Instant>,
+    /// Until when the timer repeats the questions.
+    polls_until: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    /// The recent questions without an answer, oldest first.
+    questions: VecDeque<(OpId, Now)>,
+    report: Option<Report>,
+    /// The round trips of the last questions, newest first.
+    round_trips: [Duration; 4],
+    /// How often in a row the peer was heard, but did not answer a question before the next one.
+    late_answers: u8,
+}
+
+#[derive(Debug)]
+struct Report {
+    asked_at: Now,
+    lags: Lags,
+    put_time: Duration,
+}
+
+/// Returns how long the delete of a data type waits for a majority of the homes.
+pub(crate) fn delete_delay(cx: &Cx) -> Duration {
+    cx.env.config.request_timeout / 2
+}
+
+/// Returns the age at which a report no longer rules out a delete. The margin allows for different clock rates.
+fn age_max(cx: &Cx) -> Duration {
+    delete_delay(cx) * 4 / 5
+}
+
+fn interval(cx: &Cx) -> Duration {
+    cx.env.config.replica_timeout.max(age_max(cx) / 4)
+}
+
+fn age(cx: &Cx, time: Now) -> Duration {
+    cx.time().since(time.monotonic).max(Duration::from_micros(cx.now.wall.0.saturating_sub(time.wall.0)))
+}
+
+pub(crate) fn raise_lag(lags: &mut Lags, node: NodeId, lag: Duration) {
+    let known = lags.entry(node).or_default();
+    *known = lag.max(*known);
+}
+
+impl Reports {
+    /// Asks all members for a new report, unless this node has just done so.
+    pub fn renew(cx: &mut Cx) {
+        // Without hints, no member knows what another one has missed.
+        if cx.env.config.healing.hints && cx.env.cluster.has_feature(Feature::Leases) {
+            cx.env.reports.peers.retain(|peer, _| cx.env.cluster.is_active(*peer));
+            for peer in cx.active_peers().collect::<Vec<_>>() {
+                Self::ask(cx, peer, cx.env.config.replica_timeout);
+            }
+        }
+    }
+
+    /// Renews the reports now and for some minutes, so that occasional changes find them current too.
+    pub fn keep_current(cx: &mut Cx) {
+        Self::renew(cx);
+        let until = cx.time() + cx.env.config.request_timeout * POLLING_TIMEOUTS;
+        if cx.env.cluster.has_feature(Feature::LagReports)
+            && cx.env.reports.polls_until.replace(until).is_none()
+        {
+            cx.arm(cx.time() + interval(cx), Timer::Reports);
+        }
+    }
+
+    pub fn on_timer(cx: &mut Cx) {
+        if cx.env.reports.polls_until > Some(cx.time()) && cx.env.cluster.is_active(cx.me()) {
+            Self::renew(cx);
+            cx.arm(cx.time() + interval(cx), Timer::Reports);
+        } else {
+            cx.env.reports.polls_until = None;
+        }
+    }
+
+    /// Asks `node` for a report, unless it was asked less than `pause` ago.
+    fn ask(cx: &mut Cx, node: NodeId, pause: Duration) {
+        let asked_at = cx.env.reports.peers.get(&node).and_then(Peer::last_asked_at);
+        if asked_at.is_some_and(|asked_at| age(cx, asked_at) < pause) {
+            return;
+        }
+        let op = cx.next_op();
+        cx.send(node, Message::Report(ReportMessage::Ask { op }));
+        let now = cx.now;
+        let Peer { questions, late_answers, .. } = cx.env.reports.peers.entry(node).or_default();
+        if questions.back().is_some_and(|(_, asked_at)| cx.env.liveness.last_heard(node) > asked_at.monotonic)
+        {
+            *late_answers = late_answers.saturating_add(1);
+        }
+        if questions.len() == QUESTIONS_MAX {
+            questions.pop_front();
+        }
+        questions.push_back((op, now));
+    }
+
+    pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, has_open_delete: bool, lags: Lags) {
+        if cx.env.cluster.has_feature(Feature::LagReports) {
+            let put_time = cx.put_time_at(cx.me());
+            cx.send(from, Message::Report(ReportMessage::Report { op, has_open_delete, lags, put_time }));
+        }
+    }
+
+    pub fn on_report(
+        cx: &mut Cx,
+        from: NodeId,
+        op: OpId,
+        has_open_delete: bool,
+        lags: Lags,
+        put_time: Duration,
+    ) {
+        let now = cx.time();
+        let had_gap = Self::lags_reported_by(cx, from, age_max(cx)).is_none();
+        let reports = &mut cx.env.reports;
+        let Some(peer) = reports.peers.get_mut(&from) else { return };
+        let Some(index) = peer.questions.iter().position(|(asked, _)| *asked == op) else { return };
+        let (_, asked_at) = peer.questions[index];
+        peer.questions.drain(..=index);
+        if peer.questions.is_empty() {
+            peer.late_answers = 0;
+        }
+        peer.add_round_trip(now.since(asked_at.monotonic));
+        peer.report = Some(Report { asked_at, lags, put_time });
+        if has_open_delete {
+            reports.doubted_at = Some(now + Duration::from_nanos(1));
+        } else if had_gap {
+            reports.doubted_at = reports.doubted_at.max(Some(asked_at.monotonic));
+        }
+        if let Some(since) = reports.doubted_at
+            && Self::all(cx, |report| {
+                report.asked_at.monotonic >= since && !report.lags.contains_key(&cx.me())
+            })
+        {
+            cx.env.reports.doubted_at = None;
+        }
+    }
+
+    /// Returns whether this node or a majority of the homes has each acknowledged delete of a data type.
+    pub fn majority_suffices(cx: &Cx) -> bool {
+        cx.env.reports.doubted_at.is_none()
+            && cx.env.config.healing.hints
+            && cx.env.cluster.homes_per_get() == cx.n()
+            && Self::all(cx, |report| age(cx, report.asked_at) <= age_max(cx))
+    }
+
+    fn all(cx: &Cx, holds: impl Fn(&Report) -> bool) -> bool {
+        cx.active_peers().all(|peer| cx.env.reports.report_of(peer).is_some_and(&holds))
+    }
+
+    fn report_of(&self, peer: NodeId) -> Option<&Report> {
+        self.peers.get(&peer)?.report.as_ref()
+    }
+
+    /// Returns what `peer` has reported, if it was asked at most `age_max` ago.
+    pub fn lags_reported_by<'a>(cx: &'a Cx, peer: NodeId, age_max: Duration) -> Option<&'a Lags> {
+        let report = cx.env.reports.report_of(peer)?;
+        (age(cx, report.asked_at) <= age_max).then_some(&report.lags)
+    }
+
+    pub fn has_reports(&self) -> bool {
+        self.peers.values().any(|peer| peer.report.is_some())
+    }
+
+    /// Returns the peers that may have writes which the node `me` will not get soon.
+    pub fn out_of_touch(&self, me: NodeId) -> impl Iterator<Item = NodeId> {
+        let is_out = move |peer: &Peer| {
+            peer.questions.len() > 1
+                || peer.report.as_ref().is_none_or(|report| report.lags.contains_key(&me))
+        };
+        self.peers.iter().filter(move |(_, peer)| is_out(peer)).map(|(node, _)| *node)
+    }
+}
+
+impl Peer {
+    fn last_asked_at(&self) -> Option<Now> {
+        self.questions.back().map(|(_, at)| *at).or(self.report.as_ref().map(|report| report.asked_at))
+    }
+
+    fn add_round_trip(&mut self, time: Duration) {
+        if self.report.is_none() {
+            self.round_trips.fill(time);
+        }
+        self.round_trips.rotate_right(1);
+        self.round_trips[0] = time;
+    }
+}

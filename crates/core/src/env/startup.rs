@@ -1,0 +1,277 @@
+//! Decides whether a node can trust its disk after a start.
+//!
+//! Disks get lost, damaged, cloned and restored from snapshots. A node on such a disk has forgotten writes
+//! that it acknowledged, so it must not count towards quorums. It may also have values whose tombstones the
+//! cluster has since reaped, which it must not bring back.
+//!
+//! So a node starts in [`Stage::Checking`], and asks its peers what they remember of it. If [`detection`]
+//! finds that the disk is behind, then or later, the node moves to [`Stage::Stale`]. In both stages, the
+//! peers' answers are condensed into [`Evidence`](verdict::Evidence), from which a pure function derives the
+//! [`Verdict`]. Its table lists all cases.
+//!
+//! ```text
+//!              Serve
+//!  Checking ---------> Serving
+//!    |   ^                |
+//!    |   | Keep...        | the disk turns out to be stale
+//!    v   |                |
+//!    Stale <--------------+
+//!      |
+//!      | Quarantine, after a rescue
+//!      v
+//!   Stopped
+//! ```
+//!
+//! [`Startup`] owns all of this state, and has no side effects. Gossip passes it the peers' answers, and
+//! carries out its verdicts in `membership/gossip/startup_actions.rs`. Before a disk is quarantined,
+//! [`Rescue`] copies the [writes that only this node has](unreplicated) to other nodes.
+
+mod boot_log;
+mod detection;
+mod founding;
+pub(crate) mod rescue_order;
+mod survey;
+mod unreplicated;
+mod verdict;
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+
+use self::boot_log::Fork;
+pub(crate) use self::founding::is_sole_founder;
+pub(crate) use self::survey::{PEERS_ASKED_MAX, PeerData};
+use self::survey::{StaleDisk, Survey};
+use self::unreplicated::UnreplicatedWrites;
+pub(crate) use self::verdict::Verdict;
+use crate::env::cx::Env;
+use crate::io::config::{Boot, Config};
+use crate::io::message::ReplicaError;
+use crate::model::flaw::Flaw;
+use crate::model::id::NodeId;
+use crate::model::membership::{Cluster, LastBoot, NotReadyReason, StoreMark};
+use crate::model::time::{Instant, Now};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// Waiting to hear from enough peers.
+    Checking,
+    /// Serving, as far as the node's status as a member allows.
+    Serving,
+    /// The disk is behind, or another process has taken over. Waiting to learn what to do with the data.
+    Stale,
+    /// The driver has been asked to quarantine the disk. The node ignores all inputs.
+    Stopped,
+}
+
+/// What the node has concluded about the data on its disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LocalData {
+    NoConclusion,
+    /// The store is damaged, and cannot tell which of its records were deleted.
+    Damaged {
+        since: Instant,
+    },
+    /// See [`Verdict::Keep`]. The node can still learn that tombstones were reaped.
+    Kept,
+    /// See [`Verdict::KeepDespiteRisk`].
+    KeptDespiteRisk,
+}
+
+#[derive(Debug)]
+pub(crate) struct Startup {
+    stage: Stage,
+    data: LocalData,
+    /// The peers' answers in the current stage.
+    survey: Survey,
+    /// Empty except in [`Stage::Stale`] and [`Stage::Stopped`].
+    stale: StaleDisk,
+    /// The last peer that rejected this process because it is connected to another with the same name, and
+    /// when.
+    rejected_by: Option<(NodeId, Instant)>,
+    /// Where a disk that was kept had diverged from its original. The merged cluster state no longer shows
+    /// that.
+    kept_fork: Option<Fork>,
+    /// The peers whose cluster states have shown that a stale disk is safe to keep.
+    kept_after_hearing: BTreeSet<NodeId>,
+    unreplicated: UnreplicatedWrites,
+
+    /// This boot, as the other members know it.
+    boot: LastBoot,
+    /// The members that have confirmed that they know this boot.
+    confirmed_by: BTreeSet<NodeId>,
+    /// Whether a majority has confirmed it, so that this disk counts as the latest.
+    is_known_to_majority: bool,
+    /// How much the store contained at the start, and does now. `None` until the driver has reported it.
+    mark_at_start: Option<StoreMark>,
+    own_mark: Option<StoreMark>,
+    /// The highest fence under which this boot has agreed to reap tombstones.
+    agreed_fence: u64,
+    /// Whether the store has reported damage. Peers must learn that together with its new ID.
+    is_store_damaged: bool,
+    /// Whether this boot has seen a ring without this node, so that the cluster's ID may have been settled
+    /// without it.
+    has_waited_to_join: bool,
+    /// When the node started, or was last contacted by a node that treats it as a member.
+    quiet_since: Instant,
+}
+
+impl Startup {
+    /// Creates the state machine, and removes its entries from the saved cluster state in `boot`.
+    pub fn new(config: &Config, boot: &mut Boot, now: Now) -> Self {
+        // Without a saved state, the store counts as one that has lost data, and the node recovers from its
+        // peers.
+        boot.cluster.take_if(|saved| saved.is_only_assumed());
+        let unreplicated = UnreplicatedWrites::new(
+            boot.cluster.as_mut().map(Cluster::take_rescue_notes).unwrap_or_default(),
+        );
+        let number = if config.flaw == Some(Flaw::IncarnationFromClock) {
+            now.wall.0
+        } else {
+            number_among_members(config.node, boot)
+        };
+        Self {
+            stage: Stage::Checking,
+            data: LocalData::NoConclusion,
+            survey: Survey::new(now.monotonic),
+            stale: StaleDisk::default(),
+            rejected_by: None,
+            kept_fork: None,
+            kept_after_hearing: BTreeSet::new(),
+            unreplicated,
+            boot: LastBoot::new(number, boot.life()),
+            confirmed_by: BTreeSet::new(),
+            is_known_to_majority: false,
+            mark_at_start: None,
+            own_mark: None,
+            agreed_fence: 0,
+            is_store_damaged: false,
+            has_waited_to_join: false,
+            quiet_since: now.monotonic,
+        }
+    }
+
+    pub fn stage(&self) -> Stage {
+        self.stage
+    }
+
+    pub fn is_serving(&self) -> bool {
+        self.stage == Stage::Serving
+    }
+
+    pub fn has_stopped(&self) -> bool {
+        self.stage == Stage::Stopped
+    }
+
+    /// Returns whether the node has started without a cluster state, and has only assumptions about the
+    /// cluster so far.
+    pub fn is_checking_new_disk(&self, env: &Env) -> bool {
+        self.stage == Stage::Checking && env.boot.cluster.is_none()
+    }
+
+    /// Returns whether the node continues with a stale disk.
+    pub fn keeps_stale_data(&self) -> bool {
+        matches!(self.data, LocalData::Kept | LocalData::KeptDespiteRisk)
+    }
+
+    pub fn is_store_damaged(&self) -> bool {
+        self.is_store_damaged
+    }
+
+    pub fn boot(&self) -> &LastBoot {
+        &self.boot
+    }
+
+    pub fn own_mark(&self) -> Option<StoreMark> {
+        self.own_mark
+    }
+
+    pub fn not_ready_reason(&self, env: &Env, now: Instant) -> Option<NotReadyReason> {
+        match self.stage {
+            Stage::Serving => None,
+            Stage::Stale | Stage::Stopped => {
+                Some(NotReadyReason::OldCopy { awaited: self.members_awaited(env, now) })
+            }
+            Stage::Checking => Some(match self.rejecting_peer(env, now) {
+                Some(peer) => NotReadyReason::Occupied { peer },
+                None => NotReadyReason::Starting,
+            }),
+        }
+    }
+
+    /// Returns the reply to reads while this node cannot answer them. One that is only checking will soon
+    /// serve all its data, so a recovering home must ask it again instead of continuing without it.
+    pub fn reason_against_reads(&self) -> ReplicaError {
+        match self.stage {
+            Stage::Stale | Stage::Stopped => ReplicaError::Recovering,
+            Stage::Checking | Stage::Serving => ReplicaError::Overloaded,
+        }
+    }
+
+    /// Carries out [`Verdict::Serve`].
+    pub fn start_serving(&mut self) {
+        self.stage = Stage::Serving;
+    }
+
+    /// Enters [`Stage::Stale`]. `seen_boot` is the boot that peers know instead of this one, or else this
+    /// one.
+    pub fn declare_stale(&mut self, now: Instant, seen_boot: u64) {
+        self.stage = Stage::Stale;
+        self.stale.seen_boot = seen_boot;
+        self.is_known_to_majority = false;
+        self.kept_after_hearing.clear();
+        self.unreplicated.on_stale_disk();
+        // Peers that have already answered may have become stale too.
+        self.survey = Survey::new(now);
+    }
+
+    /// Carries out [`Verdict::Keep`] or [`Verdict::KeepDespiteRisk`]. The node then checks with its peers as
+    /// after a start. Returns the cluster's state as they know it.
+    pub fn keep_data(&mut self, env: &Env, now: Instant, verdict: Verdict) -> Arc<Cluster> {
+        let latest = Arc::clone(self.latest_cluster(env));
+        self.kept_fork = self.fork(env);
+        self.data = if verdict == Verdict::Keep { LocalData::Kept } else { LocalData::KeptDespiteRisk };
+        if verdict == Verdict::Keep {
+            self.kept_after_hearing = self.stale.peers_fences.keys().copied().collect();
+        }
+        self.stage = Stage::Checking;
+        self.survey = Survey::new(now);
+        self.stale = StaleDisk::default();
+        self.unreplicated.on_disk_kept();
+        latest
+    }
+
+    /// Carries out [`Verdict::Quarantine`]. Returns the boot that peers know instead of this one.
+    pub fn stop(&mut self) -> u64 {
+        self.stage = Stage::Stopped;
+        self.stale.seen_boot
+    }
+
+    /// Records how many commits the store contains durably.
+    pub fn on_commits(&mut self, boot: &Boot, commits: u64) {
+        self.own_mark = Some(StoreMark { store: boot.store, boot: boot.number, commits });
+        self.mark_at_start = self.mark_at_start.or(self.own_mark);
+    }
+
+    pub fn on_store_damaged(&mut self) {
+        self.is_store_damaged = true;
+        // The dots of these boots contain the store's former ID.
+        self.unreplicated.boots = None;
+    }
+
+    /// Records that the damaged store may contain deleted values.
+    pub fn distrust_data(&mut self, now: Instant) {
+        self.data = LocalData::Damaged { since: now };
+    }
+
+    pub fn on_fence_agreed(&mut self, fence: u64) {
+        self.agreed_fence = self.agreed_fence.max(fence);
+    }
+}
+
+/// Returns the number by which the other members know this boot. It is higher than that of every boot that
+/// the saved cluster state lists for this store, some of which may have run on a copy.
+fn number_among_members(node: NodeId, boot: &Boot) -> u64 {
+    let own = boot.cluster.as_ref().and_then(|cluster| cluster.members.get(&node));
+    let last = own.and_then(|member| member.boots.get(&boot.store)).map_or(0, |last| last.number);
+    boot.number.max(last + 1)
+}

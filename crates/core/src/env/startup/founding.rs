@@ -1,0 +1,87 @@
+//! Decides when a node on an empty disk may bootstrap a cluster.
+//!
+//! The disk may be the replacement of a lost one. Several founding members can ask each other. A sole
+//! founding member has nobody to ask, but if its cluster has grown, the other members keep contacting it. So
+//! it listens first.
+
+use core::time::Duration;
+
+use super::Startup;
+use crate::env::cx::Env;
+use crate::io::message::envelope::Message;
+use crate::io::node_config::NodeConfig;
+use crate::model::id::NodeId;
+use crate::model::membership::Cluster;
+use crate::model::time::Instant;
+
+impl Startup {
+    pub(super) fn may_bootstrap(&self, env: &Env, now: Instant) -> bool {
+        may_bootstrap(&env.config, &env.cluster, now.since(self.quiet_since))
+    }
+
+    /// Postpones the bootstrap if `message` shows that an unknown node treats this one as a member. Joining
+    /// nodes send nothing but gossip. Returns `true` if `from` must be asked for its cluster state.
+    pub fn detect_former_peer(&mut self, env: &Env, now: Instant, from: NodeId, message: &Message) -> bool {
+        let is_former_peer = !self.is_serving()
+            && is_sole_founder(env)
+            && !matches!(message, Message::Membership(_))
+            && !env.cluster.members.contains_key(&from);
+        if is_former_peer {
+            self.quiet_since = now;
+        }
+        is_former_peer
+    }
+}
+
+/// Returns whether this node has started without a cluster state, and its configuration lists only itself.
+pub(crate) fn is_sole_founder(env: &Env) -> bool {
+    env.boot.cluster.is_none() && env.config.founders == [env.config.node]
+}
+
+/// More than half of the founding members must have announced themselves. `quiet` is how long no former peer
+/// has been in contact.
+fn may_bootstrap(config: &NodeConfig, cluster: &Cluster, quiet: Duration) -> bool {
+    let founders = &config.founders;
+    let is_known = |node: &&NodeId| cluster.members.get(node).is_some_and(|member| !member.boots.is_empty());
+    founders.contains(&config.node)
+        && 2 * founders.iter().filter(is_known).count() > founders.len()
+        && (founders.len() > 1 || quiet >= config.founding_wait)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+    use crate::io::config::Config;
+    use crate::model::id::StoreId;
+    use crate::model::membership::LastBoot;
+    use crate::model::ring::Ring;
+
+    /// Returns whether the first node in `heard` may bootstrap a cluster of the members `0..founders`.
+    fn bootstraps(founders: u64, heard: &[u64], wait_s: u8, quiet_s: u8) -> bool {
+        let Some(me) = heard.first() else { return false };
+        let founders: Vec<NodeId> = (0..founders).map(NodeId).collect();
+        let ring = Ring::new(&founders, 8, 1).unwrap();
+        let mut cluster = Cluster::founded(&founders, ring.clone(), 1, &[].into());
+        for node in heard {
+            cluster
+                .members
+                .update(NodeId(*node), |member| _ = member.boots.insert(StoreId(1), LastBoot::new(1, 1)));
+        }
+        let mut config = NodeConfig::from(Config::new(NodeId(*me), ring));
+        config.founding_wait = Duration::from_secs(wait_s.into());
+        may_bootstrap(&config, &cluster, Duration::from_secs(quiet_s.into()))
+    }
+
+    cartwheel_laws::laws! {
+        fn two_groups_without_contact_never_both_bootstrap(founders: u64, sides: u8) -> bool {
+            let (left, right): (Vec<u64>, Vec<u64>) = (0..8).partition(|node| (sides >> node) & 1 == 0);
+            [left, right].iter().any(|group| !bootstraps(founders % 8 + 1, group, 0, 0))
+        }
+
+        fn only_a_sole_founder_waits(wait_s: u8, quiet_s: u8) -> bool {
+            bootstraps(1, &[0], wait_s, quiet_s) == (quiet_s >= wait_s) && bootstraps(3, &[0, 1], wait_s, quiet_s)
+        }
+    }
+}

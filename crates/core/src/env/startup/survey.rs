@@ -1,0 +1,403 @@
+//! Collects the peers' answers, and condenses them into [`Evidence`].
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::boot_log::{Fork, find_fork};
+use super::verdict::{Answers, Disk, Evidence, OtherMembers, Verdict};
+use super::{LocalData, Stage, Startup};
+use crate::env::cx::Env;
+use crate::model::flaw::Flaw;
+use crate::model::id::NodeId;
+use crate::model::membership::boots::BootLog;
+use crate::model::membership::{BootConflict, Cluster, Feature};
+use crate::model::ring::Phase;
+use crate::model::time::Instant;
+
+/// The maximum number of peers that a node asks after a start.
+pub(crate) const PEERS_ASKED_MAX: usize = 8;
+/// How many gossip intervals an answer or a rejection stays valid. Peers keep repeating them.
+const ANSWER_VALID_INTERVALS: u32 = 5;
+/// How many gossip intervals a node with a damaged store waits for the others to have all data.
+const DAMAGED_STORE_WAIT_INTERVALS: u32 = 60;
+/// A peer that is not serving this many gossip intervals after [`Config::start_wait`](crate::Config) has a
+/// stale disk too.
+const PEER_START_INTERVALS: u32 = 2;
+/// How many gossip intervals a node waits before it keeps suspect data, so that peers in the same situation
+/// reach the same verdict.
+const KEEP_DELAY_INTERVALS: u32 = 2;
+
+#[derive(Debug)]
+pub(super) struct Survey {
+    started_at: Instant,
+    answers: BTreeMap<NodeId, PeerAnswer>,
+    /// The peers whose cluster state gives no reason to doubt this disk.
+    compared_with: BTreeSet<NodeId>,
+}
+
+/// What a node learns in [`Stage::Stale`].
+#[derive(Debug, Default)]
+pub(super) struct StaleDisk {
+    /// The boot of this store that peers know instead of this one.
+    pub seen_boot: u64,
+    /// Whether another process has taken over this node's identity.
+    is_displaced: bool,
+    /// When the other members turned out to need this disk.
+    needed_since: Option<Instant>,
+    /// The fence of each peer that has sent its cluster state.
+    pub peers_fences: BTreeMap<NodeId, u64>,
+    /// The highest fence that all members have saved, according to the peers alone.
+    peers_saved_fence: u64,
+    /// The peers' cluster states, merged with this node's.
+    merged: Option<Arc<Cluster>>,
+    /// The boots of this store, according to peers that know different members than this node.
+    original_boots: Option<BootLog>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct PeerAnswer {
+    at: Instant,
+    data: PeerData,
+    boot: Option<u64>,
+    /// Since when this boot of the peer has continuously given the same answer.
+    since: Instant,
+}
+
+/// What a peer reports about its own data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PeerData {
+    /// It is serving, and has all the data that it should.
+    Complete,
+    /// It is serving, but has lost or quarantined data and is fetching it from other homes.
+    Recovering,
+    /// It is not serving yet, and may have to quarantine its data.
+    Undecided,
+}
+
+impl PeerData {
+    pub fn reported(is_serving: bool, is_complete: bool) -> Self {
+        match (is_serving, is_complete) {
+            (false, _) => Self::Undecided,
+            (true, false) => Self::Recovering,
+            (true, true) => Self::Complete,
+        }
+    }
+}
+
+impl Survey {
+    pub fn new(now: Instant) -> Self {
+        Self { started_at: now, answers: BTreeMap::new(), compared_with: BTreeSet::new() }
+    }
+
+    fn valid_answer(&self, env: &Env, now: Instant, node: NodeId) -> Option<&PeerAnswer> {
+        let valid_for = env.config.gossip_interval * ANSWER_VALID_INTERVALS;
+        self.answers.get(&node).filter(|answer| now.since(answer.at) < valid_for)
+    }
+}
+
+impl Startup {
+    /// Returns the verdict in [`Stage::Checking`]. `trigger` is what the peer that has just answered says
+    /// about its data.
+    pub fn verdict_after_start(&self, env: &Env, now: Instant, trigger: Option<PeerData>) -> Verdict {
+        if self.stage != Stage::Checking {
+            return Verdict::Wait;
+        }
+        let has_heard_enough = if env.boot.cluster.is_some() {
+            self.has_compared_enough(env, now)
+        } else {
+            // The ring may have changed since the cluster was bootstrapped, and any serving peer knows the
+            // current one.
+            trigger.is_some_and(|data| data != PeerData::Undecided) || self.may_bootstrap(env, now)
+        };
+        let answers = self.answers(env, now, has_heard_enough);
+        Evidence { disk: Disk::Current, answers, members: OtherMembers::Undecided }.verdict()
+    }
+
+    /// Returns the verdict in [`Stage::Stale`].
+    pub fn verdict_on_stale_disk(&self, env: &Env, now: Instant) -> Verdict {
+        if self.stage != Stage::Stale {
+            return Verdict::Wait;
+        }
+        let fences = &self.stale.peers_fences;
+        let mut others = self.latest_cluster(env).active().filter(|node| *node != env.config.node);
+        let has_heard_enough = others.all(|node| fences.contains_key(&node))
+            || (self.is_time_up(env, now) && !fences.is_empty());
+        let disk = if self.is_only_behind(env) { Disk::Behind } else { Disk::Unsafe };
+        Evidence {
+            disk,
+            answers: self.answers(env, now, has_heard_enough),
+            members: self.other_members(env, now),
+        }
+        .verdict()
+    }
+
+    /// Asserts what `verdict` presupposes, on the peers' answers themselves. Call this before carrying it out.
+    pub fn assert_justified(&self, env: &Env, now: Instant, verdict: Verdict) {
+        let me = env.config.node;
+        let latest = self.latest_cluster(env);
+        let others = || latest.active().filter(|node| *node != me);
+        let stage = if verdict == Verdict::Serve { Stage::Checking } else { Stage::Stale };
+        assert_eq!(self.stage, stage, "{verdict:?} in the wrong stage");
+        match verdict {
+            Verdict::Serve => {
+                assert!(self.rejecting_peer(env, now).is_none(), "a node serves beside its own copy");
+                assert!(!self.keeps_stale_data() || latest.is_lost(me), "a stale disk passes as complete");
+                if env.boot.cluster.is_some() && !self.is_time_up(env, now) {
+                    let compared = &self.survey.compared_with;
+                    assert!(
+                        compared.len() >= PEERS_ASKED_MAX
+                            || others().all(|node| compared.contains(&node) || env.is_unavailable(node)),
+                        "a node serves before it has heard the reachable members"
+                    );
+                }
+            }
+            Verdict::Keep => {
+                let fence = env.boot.cluster.as_ref().map_or(0, |saved| saved.fence);
+                assert!(!latest.has_reaped_since(fence), "a disk from before a reaping counts as safe");
+                assert_eq!(self.data, LocalData::NoConclusion, "suspect data counts as safe");
+                assert!(
+                    !self.stale.peers_fences.is_empty() || others().next().is_none(),
+                    "a stale disk counts as safe without any member's state"
+                );
+            }
+            Verdict::Quarantine => {
+                assert!(self.stale.needed_since.is_none(), "a node quarantines data that others need");
+                for node in others() {
+                    let data = self.survey.valid_answer(env, now, node).map(|answer| answer.data);
+                    assert_eq!(data, Some(PeerData::Complete), "a quarantine while {node} may lack data");
+                    assert!(
+                        self.stale.peers_fences.contains_key(&node),
+                        "a quarantine while {node} may be stale"
+                    );
+                }
+            }
+            Verdict::KeepDespiteRisk | Verdict::Wait => {}
+        }
+    }
+
+    fn answers(&self, env: &Env, now: Instant, has_heard_enough: bool) -> Answers {
+        if self.rejecting_peer(env, now).is_some() {
+            Answers::Rejected
+        } else if has_heard_enough {
+            Answers::Enough
+        } else {
+            Answers::TooFew
+        }
+    }
+
+    fn other_members(&self, env: &Env, now: Instant) -> OtherMembers {
+        let has_waited =
+            |since: Instant, intervals: u32| now.since(since) >= env.config.gossip_interval * intervals;
+        let have_all_data = self.members_awaited(env, now) == 0;
+        // Once they have all data, only the rescue remains, which takes as long as the store is large.
+        let has_given_up = !have_all_data
+            && matches!(self.data, LocalData::Damaged { since } if has_waited(since, DAMAGED_STORE_WAIT_INTERVALS));
+        if has_given_up
+            || self.stale.needed_since.is_some_and(|since| has_waited(since, KEEP_DELAY_INTERVALS))
+        {
+            OtherMembers::NeedThisDisk
+        } else if have_all_data && self.stale.needed_since.is_none() {
+            OtherMembers::HaveAllData
+        } else {
+            OtherMembers::Undecided
+        }
+    }
+
+    pub fn note_answer(&mut self, env: &Env, now: Instant, from: NodeId, data: PeerData, boot: Option<u64>) {
+        if self.is_serving() {
+            return;
+        }
+        let continued = self.survey.answers.get(&from).filter(|last| {
+            let is_same_boot = boot.is_none() || boot == last.boot;
+            last.data == data && is_same_boot && now.since(last.at) <= env.config.gossip_interval
+        });
+        let (boot, since) = continued.map_or((boot, now), |last| (last.boot, last.since));
+        self.survey.answers.insert(from, PeerAnswer { at: now, data, boot, since });
+    }
+
+    /// Records a peer's cluster state in [`Stage::Stale`].
+    pub fn note_state(&mut self, env: &Env, from: NodeId, theirs: &Cluster) {
+        let stale = &mut self.stale;
+        if env.config.flaw != Some(Flaw::OldCopyWaitsForFormerMembers) {
+            Arc::make_mut(stale.merged.get_or_insert_with(|| Arc::clone(&env.cluster))).merge(theirs);
+        }
+        let fence = stale.peers_fences.entry(from).or_default();
+        *fence = theirs.fence.max(*fence);
+        stale.peers_saved_fence = stale.peers_saved_fence.max(theirs.fence_saved_by_all());
+        if knows_other_members(env, theirs) {
+            stale.original_boots.get_or_insert_default().merge(&theirs.boot_log(env.boot.store));
+        }
+    }
+
+    /// Records that the cluster state of `from` gives no new reason to doubt this disk.
+    pub fn note_compared(&mut self, env: &Env, from: NodeId, theirs: &Cluster) {
+        if self.stage == Stage::Stale {
+            return self.note_state(env, from, theirs);
+        }
+        self.survey.compared_with.insert(from);
+        let known = theirs.members.get(&env.config.node).and_then(|own| own.boots.get(&env.boot.store));
+        if known.is_some_and(|known| known.includes(&self.boot)) {
+            self.confirmed_by.insert(from);
+            self.is_known_to_majority = self.is_known_to_majority || self.is_confirmed(env);
+        }
+    }
+
+    /// Records that `from` is connected to another process with this node's name. Returns `true` if this one
+    /// must give way: it is serving, but the other certainly runs and has the lower boot ID.
+    pub fn note_rejection(&mut self, env: &Env, now: Instant, from: NodeId, conflict: BootConflict) -> bool {
+        self.rejected_by = Some((from, now));
+        let is_displaced = self.is_serving() && conflict.is_proven && conflict.by.life < env.boot.life();
+        self.stale.is_displaced |= is_displaced;
+        is_displaced
+    }
+
+    /// Records whether the other members need this disk. Call this after each answer.
+    pub fn note_if_data_is_needed(&mut self, env: &Env, now: Instant) {
+        if self.stage == Stage::Stale
+            && self.stale.needed_since.is_none()
+            && !self.is_only_behind(env)
+            && self.is_data_needed(env, now)
+        {
+            self.stale.needed_since = Some(now);
+        }
+    }
+
+    /// Returns whether this node may show its data to `peer`, and adopt its fence. A node that started while
+    /// members were silent may be stale without knowing it, so it first compares states with each that turns
+    /// up.
+    pub fn is_compared_with(&self, env: &Env, peer: NodeId) -> bool {
+        self.is_known_to_majority
+            || env.boot.cluster.is_none()
+            || self.survey.compared_with.contains(&peer)
+            || self.kept_after_hearing.contains(&peer)
+    }
+
+    /// Returns whether a majority of the current members knows this boot.
+    pub fn is_confirmed(&self, env: &Env) -> bool {
+        let me = env.config.node;
+        let cluster = &env.cluster;
+        let others = cluster.members.roster().active.len() - usize::from(cluster.is_active(me));
+        let is_majority = |peers: usize| 2 * (peers + 1) > others + 1;
+        let active = self.confirmed_by.iter().filter(|node| **node != me && cluster.is_active(**node));
+        is_majority(self.confirmed_by.len()) && is_majority(active.count())
+    }
+
+    /// Returns the cluster state that lists the current members. A stale disk may list former ones, and lack
+    /// new ones.
+    pub fn latest_cluster<'a>(&'a self, env: &'a Env) -> &'a Arc<Cluster> {
+        self.stale.merged.as_ref().unwrap_or(&env.cluster)
+    }
+
+    pub fn is_time_up(&self, env: &Env, now: Instant) -> bool {
+        now.since(self.survey.started_at) >= env.config.start_wait
+    }
+
+    /// Returns where this disk diverged from its original, if the members have changed since.
+    pub(super) fn fork(&self, env: &Env) -> Option<Fork> {
+        self.kept_fork
+            .or_else(|| find_fork(env, self.latest_cluster(env), self.stale.original_boots.as_ref()?))
+    }
+
+    /// Returns the other members that have recently reported that they are serving.
+    pub(super) fn serving_members(&self, env: &Env, now: Instant) -> Vec<NodeId> {
+        let is_serving = |answer: &PeerAnswer| answer.data != PeerData::Undecided;
+        let members = self.latest_cluster(env).active();
+        members.filter(|node| self.survey.valid_answer(env, now, *node).is_some_and(is_serving)).collect()
+    }
+
+    /// Returns a peer that is connected to another process with this node's name.
+    pub(super) fn rejecting_peer(&self, env: &Env, now: Instant) -> Option<NodeId> {
+        let (peer, at) = self.rejected_by?;
+        let is_valid = now.since(at) < env.config.gossip_interval * ANSWER_VALID_INTERVALS;
+        is_valid.then_some(peer)
+    }
+
+    /// Returns whether all reachable members, or [`PEERS_ASKED_MAX`] of them, have reported what they
+    /// remember of this store, or the time to wait for them is up.
+    fn has_compared_enough(&self, env: &Env, now: Instant) -> bool {
+        let is_awaited = |node: &NodeId| *node != env.config.node && !env.is_unavailable(*node);
+        let needed = env.cluster.active().filter(is_awaited).take(PEERS_ASKED_MAX).count();
+        let compared = self.survey.answers.keys().filter(|node| self.survey.compared_with.contains(node));
+        let answered = compared.filter(|node| env.cluster.is_active(**node) && is_awaited(node)).count();
+        answered >= needed || self.is_time_up(env, now)
+    }
+
+    /// Returns whether, as far as the peers have reported, the cluster still has the tombstone of every
+    /// deleted value on this disk.
+    fn is_only_behind(&self, env: &Env) -> bool {
+        let (Some(saved), latest) = (&env.boot.cluster, self.latest_cluster(env)) else { return false };
+        // A copy that has served without the current members may have raised its fence on its own.
+        let fence =
+            self.fork(env).and_then(|fork| fork.fence).map_or(saved.fence, |forked| forked.min(saved.fence));
+        // Earlier releases do not record when they reap, but they do raise the fence.
+        let are_reapings_known = saved.has_feature(Feature::RetainedTombstones) || latest.fence <= fence;
+        let has_planted_bug = matches!(
+            env.config.flaw,
+            Some(
+                Flaw::OldCopiesWaitForEachOther
+                    | Flaw::OldCopyWaitsForFormerMembers
+                    | Flaw::OldCopyDropsNewWrites
+            )
+        );
+        let is_trusted = self.data == LocalData::NoConclusion && !self.stale.is_displaced && !has_planted_bug;
+        is_trusted
+            && are_reapings_known
+            && !latest.has_reaped_since(fence)
+            && !latest.is_gone(env.config.node)
+    }
+
+    /// Returns whether this disk may have the last copy of an acknowledged write: N is 1, or another member
+    /// lacks data too. That includes members that are stale themselves, and removed homes whose replacement
+    /// waits for this node.
+    fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
+        let config = &env.config;
+        let latest = self.latest_cluster(env);
+        let start_time = config.start_wait + config.gossip_interval * PEER_START_INTERVALS;
+        let lacks_data = |answer: &PeerAnswer| match answer.data {
+            PeerData::Complete => false,
+            PeerData::Recovering => true,
+            PeerData::Undecided => answer.at.since(answer.since) >= start_time,
+        };
+        let mut answers = latest.active().filter_map(|node| self.survey.valid_answer(env, now, node));
+        (latest.homes_per_get() == 1 || has_removed_home(latest) || answers.any(lacks_data))
+            && !self.stale.peers_fences.is_empty()
+            && !latest.is_gone(config.node)
+            && self.rejecting_peer(env, now).is_none()
+            && !matches!(config.flaw, Some(Flaw::OldCopiesWaitForEachOther | Flaw::DamageCostsEverything))
+    }
+
+    /// Counts the other members that have yet to report that they have all their data. A member whose fence
+    /// is too low is stale without knowing it yet.
+    pub(super) fn members_awaited(&self, env: &Env, now: Instant) -> u32 {
+        let latest = self.latest_cluster(env);
+        // The members never adopt the fence of a former member.
+        let fence_min = if latest.is_gone(env.config.node) {
+            self.stale.peers_saved_fence
+        } else {
+            latest.fence_saved_by_all()
+        };
+        let is_complete = |node: &NodeId| {
+            self.survey.valid_answer(env, now, *node).is_some_and(|answer| answer.data == PeerData::Complete)
+                && self.stale.peers_fences.get(node) >= Some(&fence_min)
+        };
+        latest.active().filter(|node| *node != env.config.node && !is_complete(node)).count() as u32
+    }
+}
+
+/// Returns whether `theirs` knows of a join or a departure that this node does not.
+fn knows_other_members(env: &Env, theirs: &Cluster) -> bool {
+    let own = &env.cluster;
+    own.active().any(|node| theirs.is_gone(node))
+        || theirs.active().any(|node| !own.is_active(node) && !own.is_gone(node))
+}
+
+/// Returns whether a home is gone whose partitions have not been copied to other members yet.
+fn has_removed_home(cluster: &Cluster) -> bool {
+    let is_copying =
+        |node| cluster.ring.phase() == Some(Phase::Copying) && cluster.ring.homes().contains(node);
+    cluster
+        .members
+        .keys()
+        .any(|node| cluster.awaits_replacement(*node) || (cluster.is_gone(*node) && is_copying(node)))
+}

@@ -1,0 +1,207 @@
+//! Remembers in which boots a store has coordinated *unreplicated writes*: puts with W = 1, of which it may
+//! have the only copy. If the disk turns out to be stale, the node must [rescue](crate::machines::rescue::Rescue) them.
+//!
+//! Any member may know that the disk is stale, and the node may restart before it hears from that one. So
+//! until it has heard from all, it saves its boot number before it acknowledges such a write. It keeps that
+//! number until its hints are delivered.
+
+use alloc::collections::BTreeSet;
+
+use super::Startup;
+use crate::env::cx::Env;
+use crate::model::id::NodeId;
+use crate::model::key::Key;
+use crate::model::membership::Cluster;
+use crate::model::membership::boots::{Imports, RescueNotes, UnreplicatedBoots};
+
+#[derive(Debug, Default)]
+pub(super) struct UnreplicatedWrites {
+    pub boots: Option<UnreplicatedBoots>,
+    pub imports: Imports,
+    /// Whether the saved cluster state must contain `boots`.
+    must_be_saved: bool,
+    /// What the saved cluster state contains.
+    saved: RescueNotes,
+    /// The members that have not yet reported what they remember of this store.
+    unheard: BTreeSet<NodeId>,
+    is_known_to_majority: bool,
+    is_stale: bool,
+    /// Whether acknowledgements are held back until `boots` is on disk.
+    awaits_save: bool,
+    /// Whether gossip has yet to start that save.
+    needs_save: bool,
+}
+
+impl Startup {
+    /// Call this at the start, if the disk has a cluster state.
+    pub fn expect_all_members(&mut self, env: &Env) {
+        self.unreplicated.unheard = env.cluster.active().filter(|node| *node != env.config.node).collect();
+    }
+
+    pub fn note_heard(&mut self, member: NodeId) {
+        self.unreplicated.unheard.remove(&member);
+    }
+
+    pub fn on_members_changed(&mut self, cluster: &Cluster) {
+        self.unreplicated.unheard.retain(|node| cluster.is_active(*node));
+    }
+
+    /// Records that this node coordinates a put with the quorum `w` in `boot`.
+    pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
+        self.unreplicated.record_write_quorum(boot, w);
+    }
+
+    /// Records that this node coordinates an import of `key` in `boot`.
+    pub fn record_import(&mut self, boot: u64, key: &Key) {
+        let before = self.unreplicated.to_save();
+        self.unreplicated.imports.record(boot, key);
+        self.unreplicated.save_if_changed(before);
+    }
+
+    /// Returns whether this store has recorded a put with W = 1.
+    pub fn has_unreplicated_writes(&self) -> bool {
+        self.unreplicated.boots.is_some_and(|boots| !boots.are_shared)
+    }
+
+    /// Asserts that a write which only this store has would be rescued. While a member may know that the disk
+    /// is stale, that must hold after a crash too.
+    pub fn assert_can_rescue(&self) {
+        // A damaged store finds its writes by their age.
+        if self.is_store_damaged {
+            return;
+        }
+        let UnreplicatedWrites { unheard, saved, .. } = &self.unreplicated;
+        assert!(self.has_unreplicated_writes(), "a node forgets that it has the only copy of a write");
+        assert!(
+            unheard.is_empty() || saved.boots.is_some_and(|boots| !boots.are_shared),
+            "a node acknowledges the only copy of a write before it has saved that it has one"
+        );
+    }
+
+    pub fn holds_back_unreplicated_writes(&self) -> bool {
+        self.unreplicated.awaits_save
+    }
+
+    /// Returns whether a put has started to wait for a save since the last call.
+    pub fn take_save_request(&mut self) -> bool {
+        core::mem::take(&mut self.unreplicated.needs_save)
+    }
+
+    pub fn notes_to_save(&self) -> RescueNotes {
+        self.unreplicated.to_save()
+    }
+
+    pub fn on_notes_saved(&mut self, saved: RescueNotes) {
+        self.unreplicated.on_saved(saved);
+    }
+
+    pub fn on_gossip_timer(&mut self, env: &Env) {
+        if self.is_known_to_majority {
+            self.unreplicated.on_known_to_majority(!env.hint_totals.totals().is_empty());
+        }
+    }
+}
+
+impl UnreplicatedWrites {
+    pub fn new(saved: RescueNotes) -> Self {
+        let RescueNotes { boots, imports } = saved;
+        Self { boots, imports, saved, must_be_saved: boots.is_some(), ..Self::default() }
+    }
+
+    pub fn to_save(&self) -> RescueNotes {
+        RescueNotes { boots: self.boots.filter(|_| self.must_be_saved), imports: self.imports }
+    }
+
+    pub fn record_write_quorum(&mut self, boot: u64, w: u8) {
+        if w > 1 && (self.unheard.is_empty() || self.to_save().boots.is_some()) {
+            return;
+        }
+        let before = self.to_save();
+        let boots =
+            self.boots.get_or_insert(UnreplicatedBoots { first: boot, were_heard: true, are_shared: true });
+        boots.are_shared &= w > 1;
+        if !self.unheard.is_empty() {
+            boots.were_heard &= self.is_known_to_majority;
+            self.must_be_saved = true;
+        }
+        self.save_if_changed(before);
+    }
+
+    fn save_if_changed(&mut self, before: RescueNotes) {
+        if self.to_save() != before {
+            self.awaits_save = true;
+            self.needs_save = true;
+        }
+    }
+
+    pub fn on_saved(&mut self, saved: RescueNotes) {
+        self.saved = saved;
+        self.awaits_save &= saved != self.to_save();
+    }
+
+    /// Call this regularly while a majority knows this boot.
+    pub fn on_known_to_majority(&mut self, has_hints: bool) {
+        self.is_known_to_majority = true;
+        self.must_be_saved &= self.is_stale || has_hints || self.awaits_save || !self.unheard.is_empty();
+        // A write that was made in isolation may have no hint, if the node had no room for one, or crashed
+        // before storing it.
+        if self.unheard.is_empty() && !self.is_stale {
+            self.boots.iter_mut().for_each(|boots| boots.were_heard = true);
+        }
+    }
+
+    pub fn on_disk_kept(&mut self) {
+        self.is_stale = false;
+    }
+
+    pub fn on_stale_disk(&mut self) {
+        self.must_be_saved = true;
+        self.is_stale = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_node_that_has_not_heard_from_all_saves_before_it_acknowledges() {
+        let mut writes = UnreplicatedWrites::default();
+        writes.record_write_quorum(4, 1);
+        assert_eq!((writes.awaits_save, writes.to_save().boots), (false, None));
+
+        let mut writes = UnreplicatedWrites { unheard: [NodeId(2)].into(), ..UnreplicatedWrites::default() };
+        writes.record_write_quorum(4, 1);
+        writes.on_saved(RescueNotes::default());
+        assert!(writes.awaits_save, "that save had begun earlier");
+        writes.on_saved(writes.to_save());
+        writes.record_write_quorum(4, 1);
+        assert!(!writes.awaits_save);
+    }
+
+    #[test]
+    fn writes_in_isolation_count_as_unheard_until_all_members_have_accepted_the_disk() {
+        let mut writes = UnreplicatedWrites { unheard: [NodeId(2)].into(), ..UnreplicatedWrites::default() };
+        writes.record_write_quorum(4, 1);
+        writes.on_known_to_majority(false);
+        writes.record_write_quorum(4, 1);
+        writes.unheard.clear();
+        writes.on_stale_disk();
+        writes.on_known_to_majority(true);
+        assert_eq!(writes.boots, Some(UnreplicatedBoots { first: 4, were_heard: false, are_shared: false }));
+    }
+
+    #[test]
+    fn the_first_boot_is_saved_until_its_writes_are_delivered_and_remembered_after_that() {
+        let boots = Some(UnreplicatedBoots { first: 4, were_heard: false, are_shared: false });
+        let mut writes = UnreplicatedWrites::new(RescueNotes { boots, ..RescueNotes::default() });
+        let heard = Some(UnreplicatedBoots { first: 4, were_heard: true, are_shared: false });
+        writes.record_write_quorum(5, 1);
+        writes.on_known_to_majority(true);
+        assert_eq!(writes.to_save().boots, heard);
+        writes.on_known_to_majority(false);
+        assert_eq!(writes.to_save().boots, None);
+        writes.on_stale_disk();
+        assert_eq!(writes.to_save().boots, heard);
+    }
+}

@@ -1,0 +1,19 @@
+//! What passes between a node and its driver or peers: inputs, outputs, messages, storage requests, settings
+//! and quorums.
+
+#[doc(hidden)]
+pub mod boundary;
+mod client_view;
+#[warn(missing_docs)]
+pub(crate) mod config;
+#[doc(hidden)]
+pub mod import;
+pub mod message;
+#[warn(missing_docs)]
+pub(crate) mod node_config;
+pub(crate) mod queued_values;
+pub mod quorum;
+#[warn(missing_docs)]
+pub mod read_policy;
+pub mod retry;
+pub mod storage;

@@ -1,0 +1,429 @@
+//! The interface between the core and its driver: [`Input`], [`Output`] and the caller's [`Outbox`].
+
+pub(crate) mod event;
+pub(crate) mod input;
+pub(crate) mod output;
+
+use alloc::vec::Vec;
+use core::fmt;
+use core::hash::{Hash, Hasher};
+use core::time::Duration;
+
+pub use crate::compat::boundary::{Event, Input, NodeInput, Outbox, Output};
+#[doc(hidden)]
+pub use crate::compat::former_names::{Invalid, Unfit};
+pub use crate::model::bucket::quorum::InvalidRequest;
+pub use crate::model::bucket::quorum::Quorum;
+use crate::model::bucket::{Bucket, Props};
+use crate::model::datatype::{Op, Refusal};
+use crate::model::id::{CallId, NodeId, RequestId};
+use crate::model::key::Key;
+use crate::model::membership::{Change, MetadataValue, Plan, PlanError};
+use crate::model::time::WallTime;
+use crate::model::version::{Context, Dot, Policy, SIBLINGS_MAX, Siblings, Value};
+
+/// A client's request to read or write one key.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ClientRequest {
+    /// The driver's ID for this call, echoed in the [`ClientReply`].
+    pub call: CallId,
+    /// The client's ID for the request, which stays the same across retries.
+    pub request: RequestId,
+    /// The key to read or write.
+    pub key: Key,
+    /// The operation to perform.
+    pub op: ClientOp,
+    /// The time limit, or `None` for [`Config::request_timeout`](crate::Config::request_timeout). Capped at
+    /// ten minutes, or at that setting if it is longer.
+    pub timeout: Option<Duration>,
+}
+
+/// An operation on one key.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum ClientOp {
+    /// Reads the key, and repairs any stale homes that it finds.
+    Get(ReadOptions),
+    /// Writes a value. Writing [`Value::Tombstone`] deletes the key.
+    Put {
+        /// The versions that the client has seen, which this write supersedes.
+        context: Context,
+        /// The value to store.
+        value: Value,
+        /// The quorums and other options.
+        options: WriteOptions,
+    },
+    /// Creates or modifies a data type (CRDT). The coordinator applies the operation to its own replica, so
+    /// the client does not have to read the key first.
+    Update {
+        /// The operation to apply.
+        op: Op,
+        /// The versions that the client has seen. The operation removes only their content, including that of
+        /// versions that reach the coordinator later. With `None`, it removes whatever the coordinator
+        /// currently has.
+        context: Option<Context>,
+        /// The quorums and other options.
+        options: WriteOptions,
+    },
+    /// Merges a full state into the key, for imports. The versions keep their dots, so retries are
+    /// idempotent. The answer has no dot.
+    Merge {
+        /// The state to merge.
+        siblings: Siblings,
+        /// The quorums and other options. The condition is ignored.
+        options: WriteOptions,
+    },
+}
+
+/// An operator's request. Any node can execute it, because gossip spreads the result.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct AdminRequest {
+    /// The driver's ID for this call, echoed in the [`AdminReply`].
+    pub call: CallId,
+    /// The operation to perform.
+    pub op: AdminOp,
+}
+
+/// An operation on the cluster's membership, bucket properties or metadata.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum AdminOp {
+    /// Stages a membership change, replacing any that is already staged for `node`.
+    Stage {
+        /// The node that the change applies to.
+        node: NodeId,
+        /// The change to stage.
+        change: Change,
+    },
+    /// Discards all staged changes.
+    Clear,
+    /// Reports what a commit would do.
+    Plan,
+    /// Commits the staged changes.
+    Commit {
+        /// The plan that the operator reviewed. The commit fails if the current plan differs. With `None`, it
+        /// is unconditional.
+        shown: Option<Plan>,
+    },
+    /// Sets properties of a bucket.
+    SetProps {
+        /// The bucket to change.
+        bucket: Bucket,
+        /// The properties to set. Those that are unset here keep their values.
+        props: Props,
+    },
+    /// Removes a bucket's properties, so that the defaults apply again.
+    ResetProps {
+        /// The bucket to reset.
+        bucket: Bucket,
+    },
+    /// Creates a bucket type. Replaces the properties of an inactive type with the same name, and fails for
+    /// an active one.
+    CreateType {
+        /// The name of the type.
+        name: Vec<u8>,
+        /// Its properties.
+        props: Props,
+    },
+    /// Activates a bucket type, so that clients can use it. This cannot be undone.
+    ActivateType {
+        /// The name of the type.
+        name: Vec<u8>,
+    },
+    /// Sets properties of an active bucket type.
+    SetTypeProps {
+        /// The name of the type.
+        name: Vec<u8>,
+        /// The properties to set. Those that are unset here keep their values.
+        props: Props,
+    },
+    /// Atomically changes the metadata that every node stores on behalf of its driver.
+    SetMetadata {
+        /// The name and new value of each entry. `None` removes the entry.
+        changes: Vec<(Vec<u8>, Option<MetadataValue>)>,
+    },
+    /// Stages an increase of N.
+    StageN {
+        /// The new N.
+        n: u8,
+    },
+    /// Rolls back the ring change in progress. Homes that were leaving stay, and the nodes that the change
+    /// added leave again.
+    Cancel {
+        /// The added nodes that will not come back. They are removed instead of leaving gracefully.
+        dead: Vec<NodeId>,
+    },
+}
+
+/// The response to an [`AdminRequest`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct AdminReply {
+    /// The call that this answers.
+    pub call: CallId,
+    /// The current or just committed plan, or `None` if nothing is staged. Changes to properties, bucket
+    /// types and metadata also return `None`, once they are in effect on this node and saved to its disk.
+    pub result: Result<Option<Plan>, PlanError>,
+}
+
+/// The conditions for a get to succeed, named as in Riak.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct ReadOptions {
+    /// The number of replicas that must reply.
+    pub r: Quorum,
+    /// How many of those replicas must be homes (primary replicas), or `None` for the bucket's setting. With
+    /// a count of 0, none is required.
+    pub pr: Option<Quorum>,
+    /// How many distinct nodes must reply, or `None` for the bucket's setting. Acts as a second R.
+    pub node_confirms: Option<u8>,
+    /// Whether a "not found" from a home counts towards R, or `None` for the bucket's setting.
+    pub notfound_ok: Option<bool>,
+    /// Whether to respond "not found" as soon as a majority of the homes lack the key, or `None` for the
+    /// bucket's setting. Only matters if `notfound_ok` is off.
+    pub basic_quorum: Option<bool>,
+    /// Whether fallbacks may reply in place of homes.
+    pub sloppy: bool,
+    /// The number of homes of the key, or `None` for the bucket's setting, which is also the maximum.
+    pub n: Option<u8>,
+}
+
+impl Default for ReadOptions {
+    fn default() -> Self {
+        Self {
+            r: Quorum::Default,
+            pr: None,
+            node_confirms: None,
+            notfound_ok: None,
+            basic_quorum: None,
+            sloppy: true,
+            n: None,
+        }
+    }
+}
+
+/// The conditions for a put to succeed, named as in Riak.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WriteOptions {
+    /// The number of replicas that must store the write.
+    pub w: Quorum,
+    /// How many of those replicas must be homes (primary replicas), or `None` for the bucket's setting. With
+    /// a count of 0, none is required.
+    pub pw: Option<Quorum>,
+    /// The number of replicas that must store the write durably, or `None` for the bucket's setting. A count
+    /// of 0 imposes no condition. Replicas acknowledge only durable writes, so this acts as a second W.
+    pub dw: Option<Quorum>,
+    /// How many distinct nodes must store the write, or `None` for the bucket's setting. Also acts as a
+    /// second W.
+    pub node_confirms: Option<u8>,
+    /// Whether fallbacks may store the write in place of homes. If not, the put needs W homes, and only the
+    /// coordinator stores hints.
+    pub sloppy: bool,
+    /// The number of homes of the key, or `None` for the bucket's setting, which is also the maximum.
+    pub n: Option<u8>,
+    /// A precondition for the write. **The check is not atomic**: the coordinator runs a get with the default
+    /// R, then the put. If two clients send such puts concurrently, both gets can precede both puts, and both
+    /// writes succeed.
+    pub condition: Option<Condition>,
+    /// The time to live in seconds (0 for no expiry), or `None` for the bucket's setting. Ignored by deletes.
+    pub ttl: Option<u32>,
+}
+
+/// Hashes `ttl` only if it is set, so that traces without expiry have the same digests in all releases.
+impl Hash for WriteOptions {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Self { w, pw, dw, node_confirms, sloppy, n, condition, ttl } = self;
+        (w, pw, dw, node_confirms, sloppy, n, condition).hash(state);
+        ttl.iter().for_each(|ttl| ttl.hash(state));
+    }
+}
+
+impl Default for WriteOptions {
+    fn default() -> Self {
+        Self {
+            w: Quorum::Default,
+            pw: None,
+            dw: None,
+            node_confirms: None,
+            sloppy: true,
+            n: None,
+            condition: None,
+            ttl: None,
+        }
+    }
+}
+
+/// A precondition for a put.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Condition {
+    /// Riak's `if_none_match`: the key does not exist.
+    NoneMatch,
+    /// Riak's `if_not_modified`: the state of the key is exactly what a client with this context has seen.
+    NotModified(Context),
+}
+
+/// Why a [`Condition`] was not met.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum UnmetCondition {
+    /// The key exists, which violates [`Condition::NoneMatch`].
+    Found,
+    /// The key does not exist, which violates [`Condition::NotModified`].
+    NotFound,
+    /// The key has changed since the client read it, which violates [`Condition::NotModified`].
+    Modified,
+}
+
+/// The quorum that a [`ClientError::QuorumUnmet`] refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum QuorumKind {
+    /// The number of replies to a get.
+    R,
+    /// The number of replies to a get that come from homes.
+    Pr,
+    /// The number of replicas that store a put.
+    W,
+    /// The number of homes that store a put.
+    Pw,
+}
+
+/// The response to a [`ClientRequest`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ClientReply {
+    /// The call that this answers.
+    pub call: CallId,
+    /// The outcome of the request.
+    pub result: Result<Answer, ClientError>,
+}
+
+/// The response to a successful request.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Answer {
+    /// The merged state of the key after a get, or the state on the coordinator after a put. If a get returns
+    /// no versions, or only tombstones, the key was not found, but its context is still valid. For a bucket
+    /// that returns a single value to clients, this contains only that value.
+    pub siblings: Siblings,
+    /// The client's context, if `siblings` omits some versions. It covers the hidden versions, so that the
+    /// client's next write supersedes them too.
+    pub seen: Option<Context>,
+    /// The dot of the write, if this answers a put.
+    pub dot: Option<Dot>,
+    /// The distinct nodes whose replies formed the quorum, in order of arrival.
+    pub by: Vec<NodeId>,
+}
+
+impl Answer {
+    /// Creates the response for a key with this `state`, in a bucket with this `policy`.
+    pub fn new(state: &Siblings, policy: Policy, dot: Option<Dot>, by: Vec<NodeId>) -> Self {
+        let siblings = state.visible(policy);
+        let is_all = siblings.versions().len() == state.versions().len();
+        Self { siblings, seen: if is_all { None } else { Some(state.context()) }, dot, by }
+    }
+
+    /// Replaces the values that have expired by `now` with tombstones.
+    pub(crate) fn expired(mut self, now: impl FnOnce() -> WallTime) -> Self {
+        if self.siblings.next_expiry().time().is_some() {
+            self.siblings = self.siblings.expired(now());
+        }
+        self
+    }
+
+    /// Returns the context for the client's next write.
+    pub fn context(&self) -> Context {
+        let shown = self.siblings.context();
+        let Some(Context(seen)) = &self.seen else { return shown };
+        // Coordinators running an older release do not send the time of the latest version that `seen`
+        // covers.
+        let latest = seen.latest().max(shown.0.latest());
+        Context(seen.clone().with_latest(latest))
+    }
+}
+
+/// Why a client request failed. Each variant documents whether the write may have been applied.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum ClientError {
+    /// The request is invalid, and was not applied.
+    Invalid(InvalidRequest),
+    /// This node has too many requests in flight. The request was not applied.
+    Overloaded {
+        /// The limit that was reached, or 0 if the request was queued for too long.
+        limit: u32,
+    },
+    /// The quorum was not reached in time. `got` nodes may have stored a put, and more may follow.
+    Timeout {
+        /// The number of replies required.
+        needed: u8,
+        /// The number of successful replies received.
+        got: u8,
+    },
+    /// All available nodes have replied, but too many with an error. `got` nodes may have stored a put.
+    QuorumUnmet {
+        /// The quorum that was not met.
+        quorum: QuorumKind,
+        /// The number of replies required.
+        needed: u8,
+        /// The number of successful replies received.
+        got: u8,
+    },
+    /// The put's precondition was not met. Nothing was written.
+    Unfit(UnmetCondition),
+    /// This node has not joined the cluster yet, or has left it. The request was not applied.
+    NotAMember,
+    /// The coordinator's store failed. The put was neither stored there nor sent to any other node.
+    StorageFailed,
+    /// This node knows of no active bucket type with this name, though gossip may still bring one. The
+    /// request was not applied.
+    NoType,
+    /// The data type rejected the operation. Nothing was changed.
+    Refused(Refusal),
+    /// The write would have added a sibling beyond the size limit, or beyond [`SIBLINGS_MAX`], and was not
+    /// applied. A write with the context of a get is still accepted, because it leaves only one version.
+    SiblingsTooLarge {
+        /// The key that was to be written.
+        key: Key,
+        /// The total size of its existing siblings.
+        bytes: u64,
+        /// The limit on that size, [`Config::siblings_bytes_max`](crate::Config::siblings_bytes_max).
+        limit: u64,
+    },
+}
+
+impl fmt::Display for ClientError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Invalid(InvalidRequest::Quorum { asked, n }) => {
+                write!(f, "quorum {asked} is not within 1..={n}; nothing was done")
+            }
+            Self::Invalid(InvalidRequest::Replicas { asked, n }) => {
+                write!(f, "n {asked} is not within 1..={n}; nothing was done")
+            }
+            Self::Invalid(InvalidRequest::OneValue) => {
+                write!(f, "data types need a bucket that keeps siblings; nothing was done")
+            }
+            Self::Overloaded { limit: 0 } => {
+                write!(f, "overloaded: the request has waited too long; nothing was done")
+            }
+            Self::Overloaded { limit } => {
+                write!(f, "overloaded: {limit} requests in flight; nothing was done")
+            }
+            Self::Timeout { needed, got } => write!(f, "timeout: {got} of {needed} replicas answered"),
+            Self::QuorumUnmet { quorum, needed, got } => {
+                write!(f, "{quorum:?} unmet: {got} of {needed} replicas answered without error")
+            }
+            Self::Unfit(unfit) => write!(f, "condition unmet: {unfit:?}; nothing was written"),
+            Self::NotAMember => write!(f, "this node is not a member of the cluster; nothing was done"),
+            Self::StorageFailed => write!(f, "the coordinator's store failed"),
+            Self::NoType => write!(f, "there is no such active bucket type; nothing was done"),
+            Self::Refused(refusal) => write!(f, "{refusal}; nothing was changed"),
+            Self::SiblingsTooLarge { key, bytes, limit } => write!(
+                f,
+                "too many siblings: the siblings of {key} take {bytes} bytes, and siblings_bytes_max is {limit}; a key may have at most \
+                 {SIBLINGS_MAX} siblings; read the key and write one value with the context (vclock) of that read; \
+                 nothing was done"
+            ),
+        }
+    }
+}
+
+impl core::error::Error for ClientError {}
+
+impl From<InvalidRequest> for ClientError {
+    fn from(invalid: InvalidRequest) -> Self {
+        Self::Invalid(invalid)
+    }
+}

@@ -1,0 +1,193 @@
+//! The pure logic that decides what importing an exported key writes.
+//!
+//! Exported versions keep their dots. A dot contains the random ID of its store, so another cluster's dots
+//! are never mistaken for this one's. An import therefore behaves like a replica that comes back: it
+//! supersedes only what its writers had read.
+//!
+//! There is one exception. The homes of a key do not reap its tombstone simultaneously, so a home that has
+//! not replied may still have one, which would delete the imported versions. In that case they get new dots.
+//! Even a get from all homes is not a snapshot, because a repair can move the tombstone past it. So a missing
+//! key also gets new dots if this cluster wrote its versions, or recently reaped it.
+
+#[cfg(test)]
+mod laws;
+mod renaming;
+
+use alloc::vec::Vec;
+
+use self::renaming::Renaming;
+use crate::io::boundary::{Answer, ReadOptions};
+use crate::model::bucket::quorum::Quorum;
+use crate::model::id::StoreId;
+use crate::model::time::WallTime;
+use crate::model::version::{Policy, SIBLINGS_MAX, Siblings, Value, Version};
+
+/// The facts that a node gathers before reading a key for an import
+/// ([`Status::import_target`](crate::Status::import_target)).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Target {
+    pub(crate) policy: Policy,
+    /// The time against which gets expire values.
+    pub(crate) now: WallTime,
+    /// The cluster's fence. Every member raises it between a delete and the reaping of its tombstone.
+    pub(crate) fence: u64,
+    pub(crate) has_suspected_home: bool,
+    /// Whether a request or a message may still carry a reaped tombstone of the key.
+    pub(crate) was_reaped_lately: bool,
+    /// The stores of all current and former members.
+    pub(crate) stores: Vec<StoreId>,
+}
+
+/// The homes that replied to the get that precedes an import.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Homes {
+    Majority,
+    All,
+}
+
+impl Homes {
+    /// Returns the options for that get. A majority is required in addition to the bucket's R.
+    pub fn read_options(self) -> ReadOptions {
+        match self {
+            Self::Majority => ReadOptions { pr: Some(Quorum::Majority), ..ReadOptions::default() },
+            // Without `notfound_ok`, a get of a missing key could succeed before all homes have answered.
+            Self::All => ReadOptions {
+                r: Quorum::All,
+                pr: Some(Quorum::All),
+                notfound_ok: Some(true),
+                ..ReadOptions::default()
+            },
+        }
+    }
+}
+
+/// Whether a key that was deleted after its export stays deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Deletes {
+    Keep,
+    Undo,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Outcome {
+    Imported,
+    /// The cluster already has these versions.
+    Unchanged,
+    /// Later writes have superseded these versions, and are kept.
+    Outdated,
+    Deleted,
+    Undeleted,
+    Expired,
+    /// The key is rejected, because it has this many siblings and its bucket would keep only one.
+    SiblingsNotKept(usize),
+    /// The key is rejected, because it would have this many siblings.
+    TooManySiblings(usize),
+}
+
+impl Target {
+    /// Returns the homes to ask first. If not all of them reply, a majority will do.
+    pub fn homes_to_read(&self) -> Homes {
+        if self.fence == 0 || self.has_suspected_home { Homes::Majority } else { Homes::All }
+    }
+
+    /// Decides how to import a key for which `homes` replied with `held`. Returns the outcome, and the state
+    /// to write with [`ClientOp::Merge`](crate::ClientOp::Merge).
+    pub fn decide(
+        &self,
+        exported: &Siblings,
+        (held, homes): (&Answer, Homes),
+        deletes: Deletes,
+    ) -> (Outcome, Option<Siblings>) {
+        let (outcome, state) = self.choose_versions(exported, held, homes, deletes);
+        // A home may not have stored the expiry of a data type yet, and the value would then survive next to
+        // the imported one.
+        let expired = held.siblings.versions().iter().filter(|version| version.has_expired());
+        let expired = Siblings::from_versions(expired.cloned().collect());
+        (outcome, state.map(|state| state.merge(&expired, self.policy)))
+    }
+
+    fn choose_versions(
+        &self,
+        exported: &Siblings,
+        held: &Answer,
+        homes: Homes,
+        deletes: Deletes,
+    ) -> (Outcome, Option<Siblings>) {
+        let count = exported.versions().len();
+        let known = held.context();
+        if !exported.expired(self.now).is_found() {
+            return (Outcome::Expired, None);
+        }
+        if count > 1 && self.policy != Policy::KeepSiblings {
+            return (Outcome::SiblingsNotKept(count), None);
+        }
+        let earlier = Renaming::between(&exported.context(), &known);
+        let state = match earlier {
+            None | Some(Renaming::NONE) => exported.clone(),
+            Some(renaming) => {
+                self.with_times(&renaming.apply(exported), |version| time_among(version, &held.siblings))
+            }
+        };
+        let merged = held.siblings.merge(&state, self.policy).expired(self.now).visible(self.policy);
+        let total = merged.versions().len();
+        if total > SIBLINGS_MAX.max(count).max(held.siblings.versions().len()) {
+            return (Outcome::TooManySiblings(total), None);
+        }
+        let is_exported =
+            |version: &&Version| state.versions().iter().any(|exported| exported.dot == version.dot);
+        let survivors = || merged.versions().iter().filter(is_exported);
+        if !merged.is_found() {
+            return if deletes == Deletes::Undo {
+                (Outcome::Undeleted, Some(state.undeleted(&known)))
+            } else {
+                (Outcome::Deleted, None)
+            };
+        }
+        if survivors().all(|version| version.value == Value::Tombstone) {
+            return (Outcome::Outdated, survivors().next().map(|_| state.clone()));
+        }
+        // A failed import may have left fewer than W copies.
+        if merged.is_same_set(&held.siblings) {
+            return (Outcome::Unchanged, Some(state));
+        }
+        // As long as the homes remember the export's causal history, none of them has reaped it.
+        if earlier.is_some()
+            || (homes == Homes::All && !self.was_reaped_lately && !self.has_written(exported))
+            || self.fence == 0
+        {
+            return (Outcome::Imported, Some(state));
+        }
+        let renamed = Renaming::unused(&state.context(), self.fence).apply(&state);
+        (Outcome::Imported, Some(self.with_times(&renamed, |version| version.written_at.max(self.now))))
+    }
+
+    fn has_written(&self, state: &Siblings) -> bool {
+        state.context().0.entries().iter().any(|dot| self.stores.contains(&dot.actor.store))
+    }
+
+    /// Rewrites the timestamps, but only under a policy where they decide which version wins.
+    fn with_times(&self, state: &Siblings, time: impl Fn(&Version) -> WallTime) -> Siblings {
+        if self.policy == Policy::KeepSiblings {
+            return state.clone();
+        }
+        let versions =
+            state.versions().iter().map(|version| Version { written_at: time(version), ..version.clone() });
+        Siblings::from_versions(versions.collect())
+    }
+}
+
+/// Returns the timestamp for `version`, given that an earlier import has rewritten its timestamp or that of a
+/// version it supersedes.
+fn time_among(version: &Version, held: &Siblings) -> WallTime {
+    let times = held.versions().iter().filter_map(|other| {
+        if other.dot == version.dot {
+            Some(other.written_at)
+        } else {
+            version.past.contains(other.dot).then(|| WallTime(other.written_at.0.saturating_add(1)))
+        }
+    });
+    times.fold(version.written_at, WallTime::max)
+}

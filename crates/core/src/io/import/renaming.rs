@@ -1,0 +1,129 @@
+//! Renaming of the actors in an exported key's history, so that no earlier tombstone covers them.
+//!
+//! A renaming adds a constant to the upper half of each actor's boot count, which no store reaches by
+//! counting. The actors thus keep their order, and a key's context shows how it was renamed. Any later import
+//! of the same history is renamed in the same way and then merges as usual, so no sibling is duplicated and
+//! no counter counts twice.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+
+use crate::model::datatype::{
+    Counter, DataType, DeferredRemovals, DotSet, Entry, FieldValue, Flag, Map, Register, Set, State,
+};
+use crate::model::id::RequestId;
+use crate::model::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
+
+const BOOT_BITS: u32 = 32;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Renaming(u64);
+
+impl Renaming {
+    pub const NONE: Self = Self(0);
+
+    /// Returns the latest renaming under which `held` covers any of the history of `exported`.
+    pub fn between(exported: &Context, held: &Context) -> Option<Self> {
+        let exported = latest_renamings(exported);
+        let held = latest_renamings(held);
+        exported.iter().filter_map(|(actor, own)| Some(held.get(actor)?.saturating_sub(*own))).max().map(Self)
+    }
+
+    /// Returns a renaming that has not been used yet. A tombstone reaped under `fence` covers only the
+    /// renamings of lower fences, but an export can carry those of another cluster.
+    pub fn unused(exported: &Context, fence: u64) -> Self {
+        let mut renaming = Self(fence);
+        while exported.0.actor_entries().iter().any(|dot| exported.0.counter(renaming.actor(dot.actor)) > 0) {
+            renaming.0 = renaming.0.wrapping_add(1);
+        }
+        renaming
+    }
+
+    /// Renames `state`. Each renamed version supersedes its original, which a home may have from another
+    /// import.
+    pub fn apply(self, state: &Siblings) -> Siblings {
+        let renamed = state.versions().iter().map(|version| {
+            let mut past = self.with_renamed(&version.past);
+            past.insert(version.dot);
+            let value = match &version.value {
+                Value::DataType(value) => Value::DataType(Arc::new(self.data_type(value))),
+                other => other.clone(),
+            };
+            // A tombstone also deletes the earlier attempts of a request, whatever their dots.
+            let request = RequestId(version.request.0.wrapping_add(u128::from(self.0) << 96));
+            Version { dot: self.dot(version.dot), past, request, value, ..version.clone() }
+        });
+        Siblings::from_versions(renamed.collect())
+    }
+
+    fn actor(self, actor: Actor) -> Actor {
+        Actor { boot: actor.boot.wrapping_add(self.0 << BOOT_BITS), ..actor }
+    }
+
+    fn dot(self, dot: Dot) -> Dot {
+        Dot { actor: self.actor(dot.actor), ..dot }
+    }
+
+    fn dots<T: FromIterator<Dot>>(self, dots: &[Dot]) -> T {
+        dots.iter().map(|dot| self.dot(*dot)).collect()
+    }
+
+    fn with_renamed(self, vector: &VersionVector) -> VersionVector {
+        let mut both: VersionVector = self.dots(vector.actor_entries());
+        both.join(vector);
+        both
+    }
+
+    fn data_type(self, value: &DataType) -> DataType {
+        let state = match &*value.to_state() {
+            State::Counter(counter) => State::Counter(self.counter(counter)),
+            State::Set(set) => State::Set(self.set(set)),
+            State::Map(map) => State::Map(self.map(map)),
+            state @ (State::Hll(_) | State::GSet(_)) => state.clone(),
+        };
+        let deferred = value.deferred().0.iter().map(|(dots, removals)| (self.dots(dots), removals.clone()));
+        DataType::from_parts(self.with_renamed(value.clock()), state, DeferredRemovals(deferred.collect()))
+    }
+
+    fn counter(self, Counter(counts): &Counter) -> Counter {
+        Counter(counts.iter().map(|(actor, count)| (self.actor(*actor), count.clone())).collect())
+    }
+
+    fn set(self, Set(elements): &Set) -> Set {
+        Set(elements
+            .iter()
+            .map(|(element, dots)| (element.clone(), self.dots::<DotSet>(dots.dots())))
+            .collect())
+    }
+
+    fn map(self, Map(fields): &Map) -> Map {
+        let rename = |entry: &Entry| Entry {
+            presence: self.dots(entry.presence.dots()),
+            value: self.field(&entry.value),
+        };
+        Map(fields.iter().map(|(field, entry)| (field.clone(), rename(entry))).collect())
+    }
+
+    fn field(self, value: &FieldValue) -> FieldValue {
+        match value {
+            FieldValue::Counter(counter) => FieldValue::Counter(self.counter(counter)),
+            FieldValue::Register(Register(values)) => {
+                let values = values.iter().map(|(dot, value)| (self.dot(*dot), value.clone()));
+                FieldValue::Register(Register(values.collect()))
+            }
+            FieldValue::Map(map) => FieldValue::Map(self.map(map)),
+            FieldValue::Flag(Flag(enabled)) => FieldValue::Flag(Flag(self.dots(enabled.dots()))),
+            FieldValue::Set(set) => FieldValue::Set(self.set(set)),
+        }
+    }
+}
+
+/// Maps each original actor to its latest renaming.
+fn latest_renamings(context: &Context) -> BTreeMap<Actor, u64> {
+    let mut latest = BTreeMap::new();
+    // The entries are in order, so the latest renaming of an actor comes last.
+    for Dot { actor, .. } in context.0.actor_entries() {
+        latest.insert(Actor { boot: actor.boot % (1 << BOOT_BITS), ..*actor }, actor.boot >> BOOT_BITS);
+    }
+    latest
+}

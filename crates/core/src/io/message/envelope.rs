@@ -1,0 +1,111 @@
+//! The envelope for all kinds of messages.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+
+use super::{
+    AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
+};
+use crate::model::id::{NodeId, OpId};
+use crate::model::key::Key;
+use crate::model::listing::ListingMessage;
+use crate::model::membership::Callee;
+use crate::model::version::VersionVector;
+
+/// A message between nodes. It may be lost, duplicated, delayed or reordered.
+///
+/// Trace digests depend on the order of the variants, so new ones go last.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Message {
+    /// Reads and writes between a coordinator and a replica.
+    Replica(ReplicaMessage),
+    /// Puts that a node forwards to a coordinator in the preference list.
+    Forward(ForwardMessage),
+    /// Pings of a suspected peer.
+    Liveness(LivenessMessage),
+    /// The comparison of a partition by two of its homes.
+    AntiEntropy(AntiEntropyMessage),
+    /// Gossip about members and the ring.
+    Membership(MembershipMessage),
+    /// The agreement of all members to delete tombstones.
+    Reap(ReapMessage),
+    /// Failure detection (SWIM). It has its own encoding, and takes at most 1,400 bytes.
+    Swim(Bytes),
+    /// Listings: requests for pages of entries, and the pages.
+    Coverage(ListingMessage),
+    /// The reports that tell a node who is behind.
+    Report(ReportMessage),
+    /// Reports that a peer is slow rather than dead.
+    Link(LinkMessage),
+    /// The check that a coordinator's copy of a data type is current.
+    Dots(DotsMessage),
+}
+
+/// The question who is behind, and its answers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum ReportMessage {
+    Ask {
+        op: OpId,
+    },
+    /// The answer of release 0.1.2, which it sends only if it has no writes for the asking node.
+    Grant {
+        op: OpId,
+    },
+    Report {
+        op: OpId,
+        /// Whether a delete has met W without the asking node, and without a majority of the homes.
+        has_open_delete: bool,
+        lags: Lags,
+        /// How long the sender expects a put to take if it is the coordinator.
+        put_time: Duration,
+    },
+}
+
+/// For how long each node has lacked some write. Nodes that lack none have no entry.
+pub(crate) type Lags = BTreeMap<NodeId, Duration>;
+
+/// A report about the link between two nodes, from the peer or from the node's own driver on the peer's
+/// behalf.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum LinkMessage {
+    /// Large messages are being transferred between the two nodes.
+    InTransit {
+        /// The receiver's requests that are waiting for these messages.
+        ops: Vec<OpId>,
+    },
+    /// The longest recent round trip to the peer. Zero stands for any time that is negligible compared with
+    /// the timeouts.
+    RoundTrip(Duration),
+    /// An attempt to connect to the peer has failed, or has succeeded after such a failure.
+    Connected(bool),
+    /// An attempt to connect has failed, because nothing listens at the peer's address. Unlike silence, this
+    /// shows that the peer is down, and that this node is not cut off.
+    Refused,
+}
+
+/// The question which versions of a key a replica has, and its answer.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum DotsMessage {
+    Ask {
+        op: OpId,
+        key: Key,
+    },
+    /// `dots` is `None` if the replica cannot read the key, or may have lost it.
+    Reply {
+        op: OpId,
+        dots: Option<VersionVector>,
+    },
+}
+
+impl Callee {
+    /// Returns whether the called node accepts `message`. Another generation only accepts those by which both
+    /// sides learn who the members are. It must not store data or vote in place of the intended one.
+    #[doc(hidden)]
+    pub fn accepts(self, message: &Message) -> bool {
+        self == Self::Intended
+            || matches!(message, Message::Membership(_) | Message::Liveness(LivenessMessage::Ping))
+    }
+}

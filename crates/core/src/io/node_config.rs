@@ -1,0 +1,122 @@
+//! The complete settings of a node. [`Config`] cannot gain fields, because programs construct it with a
+//! struct literal.
+
+use core::ops::{Deref, DerefMut};
+use core::time::Duration;
+
+use crate::io::config::Config;
+use crate::model::limits::ReapLimits;
+
+/// The settings for [`Node::start`](crate::Node::start): a [`Config`], to which this type dereferences, and
+/// additional settings.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NodeConfig {
+    /// The settings common to all releases.
+    pub base: Config,
+    /// How long a sole founding member with an empty disk listens for peers before it bootstraps a cluster,
+    /// in case it has merely lost its disk. Must exceed the longest gap between a peer's connection attempts,
+    /// which depends on the driver. Defaults to 0.
+    pub founding_wait: Duration,
+    /// Whether to allow sloppy reads. If homes are unreachable, fallbacks without the key then complete the
+    /// quorum of a get, provided that a caught-up home or a node with a copy has replied. Otherwise, such a
+    /// get fails.
+    pub fallbacks_fill_reads: bool,
+    /// The limit on the expected wait for the store. The node rejects new requests at half of it, and the
+    /// replication of other nodes' writes at the full limit. With `None`, only the number and size of waiting
+    /// requests are limited.
+    pub storage_wait_max: Option<Duration>,
+    /// Whether the node announces all optional protocol features to its peers. The driver must support them.
+    pub announces_features: bool,
+    /// Whether values expire by the majority's clock rather than this node's. The driver must then pass
+    /// [readings](crate::ClockReading) of the peers' clocks. Defaults to `true` if
+    /// [`Config::expiry_interval`] is set.
+    pub compares_clocks: bool,
+    /// How long tombstones are kept after all members have agreed on them, so that a disk snapshot younger
+    /// than that can be merged. With `None`, the default, they are reaped immediately.
+    ///
+    /// Requires a [`Config::expiry_interval`], and a store that scans by
+    /// [`Record::is_reapable`](crate::compat::record::Record::is_reapable) and
+    /// [`Record::next_expiry`](crate::compat::record::Record::next_expiry). In such a store, shortening the
+    /// retention affects only later tombstones.
+    pub tombstone_retention: Option<Duration>,
+    pub(crate) reap_limits: ReapLimits,
+    pub(crate) read_repairs_per_million: u32,
+}
+
+impl NodeConfig {
+    /// Returns the settings for a node whose driver was written for [`Node::new`](crate::Node::new).
+    pub fn of_former_driver(base: Config) -> Self {
+        Self {
+            base,
+            founding_wait: Duration::ZERO,
+            fallbacks_fill_reads: false,
+            storage_wait_max: None,
+            announces_features: false,
+            compares_clocks: false,
+            tombstone_retention: None,
+            reap_limits: ReapLimits::default(),
+            read_repairs_per_million: 1_000_000,
+        }
+    }
+
+    /// Returns `base` with the defaults of a production node, which the simulator's real defaults share.
+    #[doc(hidden)]
+    pub fn for_production(mut base: Config) -> Self {
+        base.expiry_interval = Some(Duration::from_secs(1));
+        base.reap_after = base.reap_after.max(Some(base.request_timeout));
+        base.siblings_bytes_max = Some(16 << 20);
+        Self {
+            // Peers redial an unresponsive member at least every two seconds. A request that arrives during
+            // this wait still succeeds, because the default request timeout is longer.
+            founding_wait: Duration::from_millis(4_500),
+            tombstone_retention: Some(Duration::from_hours(7 * 24)),
+            ..Self::from(base)
+        }
+    }
+
+    /// Only the simulator lowers these limits.
+    #[doc(hidden)]
+    pub fn set_reap_limits(&mut self, limits: ReapLimits) {
+        self.reap_limits = limits;
+    }
+
+    /// Sets how many gets per million repair the stale homes that they find. Only the simulator uses this.
+    #[doc(hidden)]
+    pub fn set_read_repair_chance(&mut self, per_million: u32) {
+        self.read_repairs_per_million = per_million;
+    }
+}
+
+/// Uses the defaults for the additional settings.
+impl From<Config> for NodeConfig {
+    fn from(base: Config) -> Self {
+        let storage_wait_max = Some(base.request_timeout / 5);
+        let compares_clocks = base.expiry_interval.is_some();
+        Self {
+            base,
+            founding_wait: Duration::ZERO,
+            fallbacks_fill_reads: true,
+            storage_wait_max,
+            announces_features: true,
+            compares_clocks,
+            tombstone_retention: None,
+            reap_limits: ReapLimits::default(),
+            read_repairs_per_million: 1_000_000,
+        }
+    }
+}
+
+impl Deref for NodeConfig {
+    type Target = Config;
+
+    fn deref(&self) -> &Config {
+        &self.base
+    }
+}
+
+impl DerefMut for NodeConfig {
+    fn deref_mut(&mut self) -> &mut Config {
+        &mut self.base
+    }
+}

@@ -1,0 +1,183 @@
+//! Checks that this node's copy of a data type is current, before an operation is applied to it.
+//!
+//! A get would show that too. But the replicas of a busy key never have equal digests, so each operation would
+//! fetch their states. Here they send only the dots of their versions. Writes that were in flight have usually
+//! arrived by then, so the local copy contains those dots. Only if it does not, the operation needs a get.
+
+use alloc::vec::Vec;
+
+use super::PutRequest;
+use crate::env::cx::{Caller, Cx};
+use crate::env::deadlines::Timer;
+use crate::env::pending_storage::Waiter;
+use crate::env::reports::Reports;
+use crate::io::message::envelope::{DotsMessage, Message};
+use crate::io::storage::request::StorageOp;
+use crate::model::deque_map::DequeMap;
+use crate::model::id::{NodeId, OpId};
+use crate::model::key::Key;
+use crate::model::membership::Feature;
+use crate::model::record::Update;
+use crate::model::time::Instant;
+use crate::model::version::{Siblings, VersionVector};
+
+#[derive(Debug, Default)]
+pub(crate) struct CopyChecks(DequeMap<OpId, Check>);
+
+#[derive(Debug)]
+struct Check {
+    caller: Caller,
+    put: PutRequest,
+    homes: Vec<NodeId>,
+    pending: Vec<NodeId>,
+    /// The number of other homes that still have to send their dots, for a majority with this node.
+    homes_missing: usize,
+    dots: VersionVector,
+    /// `None` while the local copy is being read.
+    copy: Option<Siblings>,
+    has_read_again: bool,
+    timer_at: Instant,
+}
+
+/// An operation whose check has ended.
+pub(crate) struct CheckedCopy {
+    pub caller: Caller,
+    pub put: PutRequest,
+    pub is_current: bool,
+}
+
+/// Returns whether this node can vouch for its copy of `key`.
+fn can_read(cx: &Cx, key: &Key) -> bool {
+    let partition = cx.env.cluster.ring.partition(key.token());
+    cx.storage_has_room()
+        && !cx.storage_is_stalled()
+        && cx.admits_read(key)
+        && !cx.env.recovering.contains(&partition)
+}
+
+impl CopyChecks {
+    /// Returns `false` if only a get can tell whether the copy is current.
+    pub fn start(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
+        let me = cx.me();
+        let key = &put.key;
+        let list = cx.preference_list(key, cx.n());
+        let cluster = &cx.env.cluster;
+        // The drivers of earlier releases announce every feature, but drop the messages that they do not know.
+        let are_peers_able = cluster.has_feature(Feature::LagReports) && cx.env.reports.has_reports();
+        let has_usual_homes = put.needs.n == cx.n() && cluster.homes_per_get() == cx.n();
+        if !(are_peers_able && has_usual_homes && list.homes().contains(&me) && can_read(cx, key)) {
+            return false;
+        }
+        let mut pending: Vec<NodeId> = list.homes().iter().copied().filter(|home| *home != me).collect();
+        if !Reports::majority_suffices(cx) {
+            pending.extend(list.fallbacks().iter().find(|node| !cx.env.is_unavailable(**node)));
+        }
+        let op = cx.next_op();
+        for &node in &pending {
+            cx.send(node, Message::Dots(DotsMessage::Ask { op, key: key.clone() }));
+        }
+        cx.storage(StorageOp::Read { key: key.clone() }, Waiter::CopyCheck(op));
+        let timer_at = cx.time() + cx.env.config.replica_timeout.min(put.expires_at.since(cx.time()) / 8);
+        cx.arm(timer_at, Timer::CopyCheck(op));
+        let check = Check {
+            caller,
+            put: put.clone(),
+            homes: list.homes().to_vec(),
+            pending,
+            homes_missing: list.homes().len() / 2,
+            dots: VersionVector::EMPTY,
+            copy: None,
+            has_read_again: false,
+            timer_at,
+        };
+        self.0.insert(op, check);
+        true
+    }
+
+    /// Starts answering `from`. `is_serving` is `false` if this node is not ready yet.
+    pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, key: Key, is_serving: bool) {
+        if is_serving && can_read(cx, &key) {
+            cx.storage(StorageOp::Read { key }, Waiter::Dots { from, op });
+        } else {
+            Self::answer(cx, from, op, None);
+        }
+    }
+
+    pub fn answer(cx: &mut Cx, to: NodeId, op: OpId, copy: Option<Siblings>) {
+        let dots = copy.map(|copy| copy.versions().iter().map(|version| version.dot).collect());
+        cx.send(to, Message::Dots(DotsMessage::Reply { op, dots }));
+    }
+
+    pub fn on_reply(
+        &mut self,
+        cx: &mut Cx,
+        from: NodeId,
+        op: OpId,
+        dots: Option<VersionVector>,
+    ) -> Option<CheckedCopy> {
+        let check = self.0.get_mut(&op)?;
+        check.pending.swap_remove(check.pending.iter().position(|node| *node == from)?);
+        // Later replies of a busy key would always be ahead of the second read.
+        if let Some(dots) = dots.filter(|_| !check.has_read_again) {
+            check.dots.join(&dots);
+            check.homes_missing = check.homes_missing.saturating_sub(check.homes.contains(&from).into());
+        }
+        self.advance(cx, op)
+    }
+
+    /// Handles the local copy, which is `None` if the store has failed.
+    pub fn on_copy(&mut self, cx: &mut Cx, op: OpId, copy: Option<Siblings>) -> Option<CheckedCopy> {
+        let Some(copy) = copy else { return self.end(cx, op, false) };
+        self.0.get_mut(&op)?.copy = Some(copy);
+        self.advance(cx, op)
+    }
+
+    /// Stops waiting for the replicas that have not replied.
+    pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> Option<CheckedCopy> {
+        let is_current = self.0.get(&op)?.is_current();
+        self.end(cx, op, is_current)
+    }
+
+    fn advance(&mut self, cx: &mut Cx, op: OpId) -> Option<CheckedCopy> {
+        let check = self.0.get_mut(&op).filter(|check| check.copy.is_some())?;
+        // In doubt, any homes can have missed a delete under a sloppy quorum.
+        let has_enough = check.has_read_again || (check.homes_missing == 0 && Reports::majority_suffices(cx));
+        if !has_enough && check.pending.iter().any(|node| cx.replies_in_time(*node)) {
+            return None;
+        }
+        let is_current = check.is_current();
+        if is_current || check.has_read_again || check.homes_missing > 0 {
+            return self.end(cx, op, is_current);
+        }
+        // Unlike a read, this update sees the writes that are still queued for the store.
+        cx.apply(check.put.key.clone(), Update::Confirm, Waiter::CopyCheck(op));
+        check.copy = None;
+        check.has_read_again = true;
+        None
+    }
+
+    fn end(&mut self, cx: &mut Cx, op: OpId, is_current: bool) -> Option<CheckedCopy> {
+        let Check { caller, put, timer_at, .. } = self.0.remove(&op)?;
+        cx.disarm(timer_at, Timer::CopyCheck(op));
+        Some(CheckedCopy { caller, put, is_current })
+    }
+
+    pub fn running(&self) -> usize {
+        self.0.len()
+    }
+
+    pub fn contains(&self, op: OpId) -> bool {
+        self.0.contains_key(&op)
+    }
+
+    pub fn requests(&self) -> impl Iterator<Item = &PutRequest> {
+        self.0.values().map(|check| &check.put)
+    }
+}
+
+impl Check {
+    fn is_current(&self) -> bool {
+        let Some(copy) = self.copy.as_ref().filter(|_| self.homes_missing == 0) else { return false };
+        self.dots.entries().iter().all(|dot| copy.counter(dot.actor) >= dot.counter)
+    }
+}

@@ -1,0 +1,56 @@
+//! The order in which nodes are offered a put.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use crate::env::cx::Cx;
+use crate::env::reports::NOTABLE_DELAY;
+use crate::machines::coordinator::PutRequest;
+use crate::model::flaw::Flaw;
+use crate::model::id::NodeId;
+use crate::model::record::WriteContent;
+
+/// Returns the nodes that may coordinate the put, in reverse order. Slow homes are asked after the other homes,
+/// and suspected nodes last.
+pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
+    let me = cx.me();
+    let list = cx.preference_list(&put.key, put.needs.n);
+    let mut candidates = list.nodes().to_vec();
+    let homes = &mut candidates[..list.homes().len()];
+    for home in list.homes() {
+        cx.watch(*home, Duration::ZERO);
+    }
+    cx.sort_by_speed(homes);
+    // If the homes and as many fallbacks do not accept the put, this node may be cut off from most others.
+    let own_turn =
+        turn_of_stand_in(cx, put, homes).unwrap_or(list.nodes().len().min(2 * usize::from(put.needs.n)));
+    if !candidates[..own_turn].contains(&me) && cx.may_be_fallback(me) {
+        candidates.retain(|node| *node != me);
+        candidates.insert(own_turn, me);
+    }
+    if !candidates.contains(&me) && !cx.has(Flaw::FallbacksEndWithList) {
+        candidates.push(me);
+    }
+    candidates.reverse();
+    candidates.sort_by_key(|&node| node == me || !cx.env.is_unavailable(node));
+    candidates
+}
+
+/// Returns after how many `homes` this node coordinates the put in place of the home in its own site, which
+/// saves the two round trips of a forward to another site.
+///
+/// A stand-in adds an actor to the key whenever it has handed off its copy. So it is no option for a data type,
+/// whose clock is never pruned, or for a site that never has a home of the key.
+fn turn_of_stand_in(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> Option<usize> {
+    let zone_of = |node: NodeId| cx.env.cluster.members.get(&node).map(|member| &member.share.value.zone);
+    let is_local = |home: &NodeId| zone_of(*home) == zone_of(cx.me());
+    let is_distant = |home: &NodeId| !is_local(home) && cx.distance_to(*home) >= NOTABLE_DELAY;
+    let may_stand_in = homes.iter().any(is_distant)
+        && homes.iter().any(is_local)
+        && put.needs.sloppy
+        && matches!(put.write.value, WriteContent::Value(_))
+        && cx.effective_props(&put.key).datatype.is_none()
+        && !cx.is_busy();
+    let time_max = may_stand_in.then(|| cx.put_time_at(cx.me()) * 3 / 2 + 2 * NOTABLE_DELAY)?;
+    homes.iter().position(|home| is_distant(home) || cx.put_time_at(*home) > time_max)
+}

@@ -1,0 +1,53 @@
+//! Load shedding: a get fails early if too many of its homes reject reads.
+
+use super::{Get, Gets};
+use crate::env::cx::Cx;
+use crate::io::boundary::ClientError;
+use crate::io::message::ReplicaError;
+use crate::io::quorum::{Needs, Role};
+use crate::model::id::NodeId;
+use crate::model::key::Key;
+
+impl Gets {
+    /// Rejects a get if this node has a backlog and too many homes are rejecting reads. Reading from the
+    /// others would be wasted work.
+    pub fn admit(&self, cx: &Cx, key: &Key, needs: Needs) -> Result<(), ClientError> {
+        if !cx.has_backlog() || cx.storage_is_stalled() {
+            return Ok(());
+        }
+        let hold_time = cx.env.config.storage_wait_max.unwrap_or_default() / 8;
+        let rejects = |home: NodeId| {
+            if home == cx.me() {
+                !cx.admits_read(key)
+            } else {
+                self.rejected_at.get(&home).is_some_and(|at| cx.time().since(*at) < hold_time)
+            }
+        };
+        let rejections = cx.read_homes(key, needs.n).iter().filter(|home| rejects(**home)).count();
+        if are_too_many(rejections, needs) { Err(cx.overloaded_error()) } else { Ok(()) }
+    }
+}
+
+impl Get {
+    /// Returns whether the get should fail, instead of passing the load of overloaded homes on to fallbacks.
+    pub(super) fn must_shed_load(&self, cx: &mut Cx) -> bool {
+        let homes = || self.reads.iter().filter(|read| read.role == Role::Home);
+        let rejecting = || homes().filter(|read| read.reply == Some(Err(ReplicaError::Overloaded)));
+        let rejections = rejecting().count();
+        if self.tally.is_met() || !are_too_many(rejections, self.tally.needs()) || !cx.has_backlog() {
+            return false;
+        }
+        // A single home may only be starting up. And if the local disk hangs, its backlog is no sign of load.
+        let may_use_fallback = if cx.storage_is_stalled() {
+            rejecting().filter(|read| read.node != cx.me()).count() <= 1
+        } else {
+            rejections == 1 && self.tally.needs().n > 1 && cx.try_spend_retry_budget()
+        };
+        !may_use_fallback
+    }
+}
+
+/// Returns whether the homes cannot meet `needs` if this many of them reject the read.
+fn are_too_many(rejections: usize, needs: Needs) -> bool {
+    rejections > usize::from(needs.n.saturating_sub(needs.total.max(needs.homes)))
+}

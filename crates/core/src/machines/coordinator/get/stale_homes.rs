@@ -1,0 +1,57 @@
+//! Gets that need more than R replies, because those R may all have missed a write.
+
+use super::replica_read::ReplicaRead;
+use super::{Get, GetCaller};
+use crate::env::cx::Cx;
+use crate::env::reports::Reports;
+use crate::io::quorum::Role;
+use crate::machines::coordinator::ReadPurpose;
+use crate::model::id::OpId;
+
+impl Get {
+    /// Returns whether this is the read before an update of a data type.
+    pub(super) fn is_read_before_update(&self) -> bool {
+        matches!(&self.caller, Some(GetCaller::Put(put)) if matches!(put.purpose, ReadPurpose::CatchUp { .. }))
+    }
+
+    /// Returns whether the read before an update may have missed an acknowledged delete. In doubt, any
+    /// homes can have missed one under a sloppy quorum, so it needs all of them and the first fallback.
+    pub(super) fn may_miss_delete(&self, cx: &Cx) -> bool {
+        self.is_read_before_update()
+            && !(self.majority_suffices(cx)
+                && self.reads.iter().any(|read| read.node == cx.me() && read.state().is_some())
+                && 2 * self.intact_homes(cx) >= usize::from(cx.props_of_get(&self.key).n))
+    }
+
+    pub(super) fn majority_suffices(&self, cx: &Cx) -> bool {
+        self.has_asked_as_home(cx.me()) && Reports::majority_suffices(cx)
+    }
+
+    /// Asks all homes if the quorum depends on a fallback, or on a home that has lost its disk. Their copies
+    /// can be arbitrarily old. Returns `true` if a better reply can be expected.
+    pub(super) fn awaits_intact_home(&mut self, cx: &mut Cx, op: OpId) -> bool {
+        if !self.lacks_intact_homes(cx) {
+            return false;
+        }
+        self.send_all_delayed_reads(cx, op);
+        let is_slow = |read: &ReplicaRead| {
+            read.may_reply_late(cx) && (self.has_late_reply() || !read.is_unreachable(cx))
+        };
+        let mut homes = self.reads.iter().filter(|read| read.role == Role::Home);
+        homes.any(|read| read.may_reply(cx) || (is_slow(read) && !self.must_settle(cx)))
+    }
+
+    /// Returns whether the quorum is met, but only with fallbacks or homes that have lost their disks.
+    pub(super) fn lacks_intact_homes(&self, cx: &Cx) -> bool {
+        let needs = self.tally.needs();
+        self.tally.is_met() && self.intact_homes(cx) < usize::from(needs.total.min(needs.n / 2 + 1))
+    }
+
+    /// Returns the number of homes that have replied, and have not lost their disks.
+    pub(super) fn intact_homes(&self, cx: &Cx) -> usize {
+        let is_intact = |read: &&ReplicaRead| {
+            read.role == Role::Home && read.state().is_some() && !cx.env.cluster.is_lost(read.node)
+        };
+        self.reads.iter().filter(is_intact).count()
+    }
+}

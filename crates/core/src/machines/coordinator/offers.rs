@@ -1,0 +1,95 @@
+//! The puts that other nodes have [offered](super::forward) to this one, held until it may proceed.
+//!
+//! Each offer gets a new single-use ticket. So no duplicate or late message makes this node apply a put
+//! twice, and after a restart it applies none that was offered before.
+
+use alloc::collections::BTreeMap;
+
+use super::put::PutRequest;
+use crate::env::cx::{Caller, Cx, WAITING_VALUE_BYTES_MAX};
+use crate::env::deadlines::Timer;
+use crate::env::invariants::{Inspection, SCAN_ENTRIES_MAX, ends};
+use crate::io::message::ForwardMessage;
+use crate::io::message::envelope::Message;
+use crate::io::quorum::Needs;
+use crate::model::id::{NodeId, OpId, RequestId};
+use crate::model::time::Instant;
+
+#[derive(Debug, Default)]
+pub(crate) struct Offers {
+    /// The waiting puts, each with the time at which it is dropped.
+    by_ticket: BTreeMap<OpId, (Caller, PutRequest, Instant)>,
+    value_bytes: u64,
+    /// The identities of the latest puts that were allowed to proceed. They depend on the values, so no
+    /// message may contain them, or a recording with redacted values could not be replayed.
+    executed: BTreeMap<OpId, (Caller, RequestId, Needs)>,
+}
+
+impl Offers {
+    pub fn waiting(&self) -> usize {
+        self.by_ticket.len()
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.value_bytes < WAITING_VALUE_BYTES_MAX
+    }
+
+    /// Holds the put, and tells `from` that this node is ready. That node answers immediately unless it
+    /// fails, so the put is held no longer than the default request timeout.
+    pub fn add(&mut self, cx: &mut Cx, from: NodeId, op: OpId, put: PutRequest) {
+        let ticket = cx.next_op();
+        let until = put.expires_at.min(cx.time() + cx.env.config.request_timeout);
+        cx.arm(until, Timer::Offer(ticket));
+        self.value_bytes += put.write.value.value_bytes();
+        self.by_ticket.insert(ticket, (Caller::Peer { node: from, op }, put, until));
+        cx.send(from, Message::Forward(ForwardMessage::Ready { op, ticket }));
+    }
+
+    /// Consumes a ticket of `caller`, and returns its put.
+    pub fn take(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
+        self.by_ticket.get(&ticket).filter(|(owner, ..)| *owner == caller)?;
+        self.remove(cx, ticket)
+    }
+
+    /// Like [`Self::take`], but remembers that the put was allowed to proceed.
+    pub fn redeem(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
+        let put = self.take(cx, caller, ticket)?;
+        self.executed.insert(ticket, (caller, put.write.identity(), put.needs));
+        if self.executed.len() > super::recent_puts::PUTS_MIN.min(cx.env.config.request_memory_max as usize) {
+            self.executed.pop_first();
+        }
+        Some(put)
+    }
+
+    /// Returns the identity and the quorums of the put for which `caller` has redeemed `ticket`.
+    pub fn executed(&self, caller: Caller, ticket: OpId) -> Option<(RequestId, Needs)> {
+        let &(owner, identity, needs) = self.executed.get(&ticket)?;
+        (owner == caller).then_some((identity, needs))
+    }
+
+    pub fn remove(&mut self, cx: &mut Cx, ticket: OpId) -> Option<PutRequest> {
+        let (_, put, until) = self.by_ticket.remove(&ticket)?;
+        cx.disarm(until, Timer::Offer(ticket));
+        self.value_bytes -= put.write.value.value_bytes();
+        Some(put)
+    }
+
+    pub fn contains(&self, ticket: OpId) -> bool {
+        self.by_ticket.contains_key(&ticket)
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        for (ticket, (.., until)) in ends(&self.by_ticket) {
+            assert!(node.has_timer(*until, Timer::Offer(*ticket)), "an offer has no timer");
+            assert!(!self.executed.contains_key(ticket), "an executed offer can be executed again");
+        }
+        if self.by_ticket.len() <= SCAN_ENTRIES_MAX {
+            let bytes: u64 = self.by_ticket.values().map(|(_, put, _)| put.write.value.value_bytes()).sum();
+            assert_eq!(self.value_bytes, bytes, "the total size of the offers is wrong");
+        }
+        assert!(
+            self.executed.len() <= node.env.config.request_memory_max as usize,
+            "the executed offers exceed request_memory_max"
+        );
+    }
+}

@@ -1,0 +1,111 @@
+//! Holds back the response to a write that has met W, while a read of the homes could still miss it.
+
+use alloc::vec::Vec;
+
+use super::Puts;
+use super::running::Put;
+use crate::env::cx::Cx;
+use crate::env::reports::delete_delay;
+use crate::model::id::{NodeId, OpId};
+use crate::model::key::Key;
+use crate::model::record::{Write, WriteContent};
+use crate::model::version::Policy;
+
+/// Returns whether `write` can remove counts, or elements of a grow-only type. An operation on a node that
+/// missed it would bring them back.
+pub(super) fn deletes_data_type(cx: &Cx, write: &Write, key: &Key, policy: Policy) -> bool {
+    match &write.value {
+        _ if policy != Policy::KeepSiblings => false,
+        // The counters of Riak 1.4 are in ordinary buckets.
+        WriteContent::Value(_) => {
+            write.context.0.actor_entries().iter().any(|dot| dot.actor.is_change_lane())
+                || cx
+                    .env
+                    .cluster
+                    .props_of_type(key.bucket_type())
+                    .is_some_and(|props| props.datatype.is_some())
+        }
+        WriteContent::Changed(mutation) => mutation.op.removes_fields(),
+    }
+}
+
+impl Put {
+    /// Returns whether this put must not respond yet, although W is met. It lets a caller time out only
+    /// if a cut has kept this node from meeting W, so that the homes have had no chance to reply.
+    pub(super) fn awaits_homes(&mut self, cx: &mut Cx, op: OpId) -> bool {
+        let latest_response = self.timer_at + cx.env.config.replica_timeout;
+        self.awaits_majority(cx, op)
+            && (self.was_delayed_by_cut(cx)
+                || self.callers.iter().all(|waiting| latest_response < waiting.expires_at))
+    }
+
+    /// Returns whether too few homes have the write for every read to find it, although enough may still store it.
+    ///
+    /// A fallback may simply be nearer than a home. And if several homes seem to fail at once, the cause is
+    /// more likely this node's own network, so they get some time after it has proved to work. The delete of a
+    /// data type waits until they must have [noticed](crate::env::reports) that they may be behind.
+    fn awaits_majority(&mut self, cx: &mut Cx, op: OpId) -> bool {
+        let missing = self.homes_missing();
+        if missing == 0 {
+            return false;
+        }
+        let waited = cx.time().since(*self.met_sloppily_at.get_or_insert(cx.time()));
+        let liveness = &cx.env.liveness;
+        let is_unaware = |home: NodeId| {
+            let has_noticed = liveness.ignores_pings(home) && cx.silence_of(home) >= delete_delay(cx);
+            !has_noticed && !liveness.refuses_connections(home) && !cx.env.cluster.is_gone(home)
+        };
+        let must_warn = self.deletes_data_type
+            && waited < delete_delay(cx)
+            && self.slots.homes_without_copy().any(is_unaware);
+        let may_store = |home: &NodeId| {
+            let has_time = waited < 2 * cx.env.config.replica_timeout + cx.patience_with(*home)
+                && !liveness.ignores_pings(*home)
+                && !liveness.refuses_connections(*home);
+            (has_time || cx.is_rejoining()) && !self.slots.has_refused(*home) && !cx.is_unreachable(*home)
+        };
+        let homes: Vec<NodeId> = self.slots.homes_without_copy().filter(may_store).collect();
+        if homes.len() < missing && !must_warn {
+            return false;
+        }
+        for home in homes {
+            if !self.slots.was_asked(home) && !cx.env.is_unavailable(home) {
+                self.slots.ask_home(home);
+                self.send(cx, op, home, None);
+            }
+        }
+        true
+    }
+
+    fn was_delayed_by_cut(&self, cx: &Cx) -> bool {
+        cx.was_cut_off_since(self.started_at)
+            && self.met_sloppily_at >= cx.env.liveness.rejoined_at
+            && self.request.needs.total > 1
+    }
+
+    pub(super) fn homes_with_copy(&self) -> usize {
+        self.tally.by().iter().filter(|node| self.slots.is_home(**node)).count()
+    }
+
+    /// Returns how many more homes should have the write.
+    fn homes_missing(&self) -> usize {
+        let needs = self.request.needs;
+        let majority = needs.n / 2 + 1;
+        if self.deletes_data_type {
+            return self.slots.homes_missing_for_majority();
+        }
+        usize::from(needs.total.min(majority)).saturating_sub(self.homes_with_copy())
+    }
+}
+
+impl Puts {
+    /// Returns whether a delete has met W without `home`, and without a majority of the homes.
+    pub fn has_open_delete(&self, home: NodeId) -> bool {
+        self.running.values().any(|put| {
+            put.deletes_data_type
+                && put.met_sloppily_at.is_some()
+                && put.homes_missing() > 0
+                && put.slots.homes_without_copy().any(|other| other == home)
+        })
+    }
+}

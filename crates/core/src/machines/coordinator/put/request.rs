@@ -1,0 +1,215 @@
+//! A client's put, and the storage update that it turns into.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+
+use crate::env::cx::{Caller, Cx};
+use crate::io::boundary::{Answer, ClientError, QuorumKind, WriteOptions};
+use crate::io::quorum::Needs;
+use crate::machines::coordinator::answer_caller;
+use crate::model::datatype::counter::{KEPT_REQUESTS_MAX, REQUESTS_MAX};
+use crate::model::encodings::context_time::ExpiryCutoff;
+use crate::model::flaw::Flaw;
+use crate::model::id::NodeId;
+use crate::model::key::Key;
+use crate::model::limits::KeptIds;
+use crate::model::membership::Feature;
+use crate::model::record::{Update, Write, WriteContent};
+use crate::model::time::Instant;
+use crate::model::version::{Dot, Policy};
+
+/// A put whose options have been validated.
+#[derive(Clone, Debug)]
+pub(crate) struct PutRequest {
+    pub key: Key,
+    pub write: Arc<Write>,
+    pub needs: Needs,
+    /// `None` except on the node that received the client's request.
+    pub quorum_source: Option<QuorumSource>,
+    pub expires_at: Instant,
+    /// Whether the put may have been applied: by an earlier attempt, by its coordinator, or by a node on an
+    /// earlier release that did not answer an offer (a request to coordinate it).
+    pub may_be_applied: bool,
+    /// Whether this node has read the key from the other homes for this data type operation, or has started
+    /// to.
+    pub has_read: bool,
+    /// Whether this node has already removed the key's expired values to make room for this put.
+    pub has_expired_values: bool,
+    /// Whether this node coordinates the put only if no other node accepts it. It then waits for its store,
+    /// however slow.
+    pub is_last_resort: bool,
+}
+
+/// What the quorum of a put was computed from.
+#[derive(Clone, Debug)]
+pub(crate) struct QuorumSource {
+    pub cluster_n: u8,
+    options: WriteOptions,
+}
+
+impl PutRequest {
+    pub fn new(key: Key, write: Arc<Write>, needs: Needs, expires_at: Instant) -> Self {
+        Self {
+            key,
+            write,
+            needs,
+            quorum_source: None,
+            expires_at,
+            may_be_applied: false,
+            has_read: false,
+            has_expired_values: false,
+            is_last_resort: false,
+        }
+    }
+
+    /// Returns the error for a put whose outcome is unknown.
+    pub fn timeout(&self) -> ClientError {
+        ClientError::Timeout { needed: self.needs.total, got: 0 }
+    }
+
+    /// Records that `needs` follows from a client's `options`.
+    pub fn with_options(self, cx: &Cx, options: WriteOptions) -> Self {
+        Self { quorum_source: Some(QuorumSource { cluster_n: cx.n(), options }), ..self }
+    }
+
+    /// Computes the quorum again if N has been raised since. Returns `true` if it has been.
+    ///
+    /// The cluster waits for running puts before it raises N, but not for those of a node that later starts
+    /// on a stale disk, such as a restored snapshot.
+    pub fn adopt_higher_n(&mut self, cx: &Cx) -> bool {
+        let is_outdated = |source: &&mut QuorumSource| source.cluster_n < cx.env.cluster.homes_per_get();
+        let Some(source) = self.quorum_source.as_mut().filter(is_outdated) else { return false };
+        source.cluster_n = cx.n();
+        // The options can only have become invalid if the bucket has fewer homes than before.
+        self.needs = Needs::of_write(&source.options, &cx.effective_props(&self.key)).unwrap_or(self.needs);
+        true
+    }
+
+    /// Returns the `answer` of another coordinator, or a timeout if it has too few copies for a higher N.
+    pub fn acknowledgement(mut self, cx: &Cx, answer: Answer) -> Result<Answer, ClientError> {
+        let got = u8::try_from(answer.by.len()).unwrap_or(u8::MAX);
+        if self.adopt_higher_n(cx) && got < self.needs.total {
+            return Err(ClientError::Timeout { needed: self.needs.total, got });
+        }
+        Ok(answer)
+    }
+
+    /// Fails a put that this node has not applied. `error` is the reason.
+    pub fn refuse(&self, cx: &mut Cx, caller: Caller, error: ClientError) {
+        let leaves_outcome_open =
+            matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
+        let error = match (caller, self.may_be_applied, leaves_outcome_open) {
+            (_, true, true) | (_, false, false) => error,
+            (_, true, false) => {
+                ClientError::QuorumUnmet { quorum: QuorumKind::W, needed: self.needs.total, got: 0 }
+            }
+            (Caller::Client(call), false, true) => return cx.refuse(call, error),
+            // This tells a forwarder of any release that it may try another node, which may have a quorum.
+            (Caller::Peer { .. }, false, true) => ClientError::NotAMember,
+        };
+        answer_caller(cx, caller, Err(error));
+    }
+
+    /// Returns the error for a put that needs more nodes, or more homes, than this node [can
+    /// reach](Cx::is_unreachable).
+    pub(super) fn unreachable_quorum(&self, cx: &Cx) -> Option<ClientError> {
+        if !cx.env.liveness.is_probing {
+            return None;
+        }
+        let is_reachable = |node: &NodeId| !cx.is_unreachable(*node);
+        let homes = cx.placement(&self.key, self.needs.n).homes().into_iter().filter(is_reachable).count();
+        let nodes = if self.needs.sloppy {
+            cx.env.cluster.remaining_nodes().filter(is_reachable).count()
+        } else {
+            homes
+        };
+        [(QuorumKind::Pw, self.needs.homes, homes), (QuorumKind::W, self.needs.total, nodes)]
+            .into_iter()
+            .find(|(_, needed, reachable)| *reachable < usize::from(*needed))
+            .map(|(quorum, needed, reachable)| ClientError::QuorumUnmet {
+                quorum,
+                needed,
+                got: reachable as u8,
+            })
+    }
+
+    /// Returns the update that issues the dot, subject to the size limits of a key. `earlier_dot` is the dot
+    /// of an earlier attempt, and `hint_home` the home for which this node stores a hint.
+    pub(super) fn update(
+        &self,
+        cx: &mut Cx,
+        earlier_dot: Option<Dot>,
+        hint_home: Option<NodeId>,
+        policy: Policy,
+    ) -> Update {
+        let write = match self.write.value {
+            WriteContent::Changed(_) if cx.env.config.compares_clocks => {
+                Arc::new(self.write.with_expiry_cutoff(ExpiryCutoff(cx.cluster_time().for_deletes())))
+            }
+            _ => Arc::clone(&self.write),
+        };
+        let coordinate = Update::Coordinate {
+            write,
+            made: earlier_dot,
+            // A dot is an *actor* and its counter. The store takes this new actor if it cannot continue the
+            // record's own, such as one from before the boot (run of the store) `continuous_since`.
+            mint: cx.mint_actor(),
+            continuous_since: cx.continuous_since(),
+            past_entries_max: past_entries_max(cx, &self.key, &self.write.value),
+            owed: hint_home,
+            policy,
+            flaw: cx.env.config.flaw,
+        };
+        let bytes_max = match self.write.value {
+            WriteContent::Value(_) => cx.env.config.siblings_bytes_max,
+            WriteContent::Changed(_) if cx.has(Flaw::DataTypeWithoutLimit) => None,
+            WriteContent::Changed(_) => cx.env.config.data_type_bytes_max,
+        };
+        let limited = match bytes_max {
+            Some(max) => {
+                Update::CoordinateWithin { siblings_bytes_max: max, coordinate: Box::new(coordinate) }
+            }
+            None => coordinate,
+        };
+        let is_change = matches!(self.write.value, WriteContent::Changed(_));
+        match is_change.then(|| request_ids_to_keep(cx, &self.write, hint_home)).flatten() {
+            Some(kept) => Update::KeepingNames(Box::new(limited), kept),
+            None => limited,
+        }
+    }
+}
+
+/// Returns the request IDs that a counter must keep, because another member may have counted the same requests.
+fn request_ids_to_keep(cx: &Cx, write: &Write, hint_home: Option<NodeId>) -> Option<KeptIds> {
+    // Earlier releases cannot read more IDs than usual, and can apply one forwarded put on two nodes.
+    if !cx.env.cluster.has_feature(Feature::Leases) {
+        return write.request.is_anonymous().then_some(KeptIds::Anonymous);
+    }
+    // The homes store no hints for a fallback, so their reports prove nothing.
+    if hint_home.is_some() {
+        return Some(KeptIds::UpTo(KEPT_REQUESTS_MAX));
+    }
+    // A process that has ended counts nothing more. So the IDs just before and after its end are enough, beside
+    // the latest ones.
+    let needed_for =
+        |peer| if cx.env.liveness.refuses_connections(peer) { 3 * REQUESTS_MAX } else { KEPT_REQUESTS_MAX };
+    cx.env.reports.out_of_touch(cx.me()).map(needed_for).max().map(KeptIds::UpTo)
+}
+
+/// Returns the length to which the causal history of a write is pruned.
+///
+/// Data types are exempt. If a second delete forgot versions that the first one replaced, a stale replica
+/// could bring them back. A tombstone does not show what kind of value it replaced, so the bucket type
+/// decides, even for plain writes and deletes.
+///
+/// Operations keep their full history too. Otherwise a stale replica could bring back the elements of a
+/// deleted HyperLogLog or gset, which have no dots. The clock inside the value has the same entries, and is
+/// never pruned either.
+fn past_entries_max(cx: &Cx, key: &Key, value: &WriteContent) -> u32 {
+    let of_type = cx.env.cluster.props_of_type(key.bucket_type());
+    let is_of_data_type = of_type.is_some_and(|props| props.datatype.is_some());
+    match value {
+        WriteContent::Value(_) if !is_of_data_type => cx.env.config.past_entries_max,
+        WriteContent::Value(_) | WriteContent::Changed(_) => u32::MAX,
+    }
+}

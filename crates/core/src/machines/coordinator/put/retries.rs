@@ -1,0 +1,134 @@
+//! Clients that send the same request again. A retry must not get a second dot, so it joins the running put
+//! or reuses its result.
+
+use super::running::{Put, WaitingCaller};
+use super::{PutRequest, Puts, answer_caller};
+use crate::env::cx::Cx;
+use crate::io::boundary::ClientError;
+use crate::io::boundary::event::Event;
+use crate::io::message::ForwardMessage;
+use crate::io::quorum::Needs;
+use crate::machines::coordinator::recent_puts::Retention;
+use crate::machines::coordinator::request_memory::RequestStatus;
+use crate::model::flaw::Flaw;
+use crate::model::id::{OpId, RequestId};
+use crate::model::key::Key;
+use crate::model::version::{Dot, Siblings};
+
+/// The maximum number of callers that wait for one put, so that a retrying client cannot exhaust the memory.
+pub(super) const CALLERS_MAX: usize = 64;
+
+/// Whether a request is a retry.
+pub(super) enum Retry {
+    No,
+    /// An earlier attempt got this dot, but has no response that the retry could reuse.
+    Of(Dot),
+    /// The caller has been answered, or waits for the running put.
+    Handled,
+}
+
+impl Puts {
+    pub(super) fn recognize_retry(
+        &mut self,
+        cx: &mut Cx,
+        identity: RequestId,
+        request: &PutRequest,
+        waiting: WaitingCaller,
+    ) -> Retry {
+        let applied_elsewhere = || {
+            self.remote_dot(cx, identity, &request.key).map(|dot| RequestStatus::Done { dot, answer: None })
+        };
+        let Some(status) = self.memory.status(identity, &request.key).cloned().or_else(applied_elsewhere)
+        else {
+            return Retry::No;
+        };
+        if matches!(status, RequestStatus::Running(_) | RequestStatus::Done { .. }) {
+            cx.event(Event::RequestRepeated { request: request.write.request });
+        }
+        // Only the store can supersede the attempts that went to other nodes in between.
+        let attempt = request.write.attempt();
+        match status {
+            RequestStatus::Running(op)
+                if let Some(put) = self.running.get(&op)
+                    && put.request.write.attempt() + 1 < attempt =>
+            {
+                return put.dot().map_or(Retry::No, Retry::Of);
+            }
+            RequestStatus::Running(op) => self.join(cx, op, waiting),
+            RequestStatus::Done { answer: Some(answer), .. }
+                if attempt < 2 && answer.1.implies(request.needs) =>
+            {
+                answer_caller(cx, waiting.caller, Ok(answer.0));
+            }
+            RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot) => return Retry::Of(dot),
+        }
+        Retry::Handled
+    }
+
+    fn join(&mut self, cx: &mut Cx, op: OpId, waiting: WaitingCaller) {
+        let Some(put) = self.running.get_mut(&op) else { return };
+        // A put that has failed for all of its callers no longer tries to meet W.
+        let has_given_up = put.callers.is_empty() && !cx.has(Flaw::PutKeepsOldRing);
+        put.add_caller(cx, op, waiting);
+        if has_given_up {
+            self.restart(cx, op, &[]);
+        } else {
+            self.restart_if_outdated(cx, op);
+        }
+    }
+
+    /// Returns whether this node is coordinating `put`, or remembers having done so.
+    pub fn knows(&self, put: &PutRequest) -> bool {
+        self.memory.status(put.write.identity(), &put.key).is_some()
+    }
+
+    /// Returns what this node remembers about a forwarded put that it has already answered.
+    pub fn recall(&self, op: OpId, identity: RequestId, key: &Key, needs: Needs) -> ForwardMessage {
+        let dot = match self.memory.status(identity, key) {
+            Some(RequestStatus::Done { answer: Some(answer), .. }) if answer.1.implies(needs) => {
+                return ForwardMessage::Reply { op, result: Ok(answer.0.clone()) };
+            }
+            Some(RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot)) => Some(*dot),
+            Some(RequestStatus::Running(running)) => self.running.get(running).and_then(|put| put.dot()),
+            None => None,
+        };
+        ForwardMessage::Ended { op, dot }
+    }
+
+    /// Remembers the requests that created `siblings`, which another coordinator has sent.
+    pub fn record_remote(&mut self, cx: &Cx, key: &Key, siblings: &Siblings) {
+        self.remote_puts.record(key, siblings, Retention::of(cx));
+    }
+
+    /// Returns the dot of a put that another coordinator has applied.
+    fn remote_dot(&self, cx: &Cx, identity: RequestId, key: &Key) -> Option<Dot> {
+        let has_planted_bug = cx.has(Flaw::LateForwardIsNew) || cx.has(Flaw::ForwardRawPut);
+        if has_planted_bug { None } else { self.remote_puts.dot(identity, key) }
+    }
+}
+
+impl Put {
+    fn add_caller(&mut self, cx: &mut Cx, op: OpId, waiting: WaitingCaller) {
+        if self.callers.len() < CALLERS_MAX {
+            self.callers.push(waiting);
+            self.rearm(cx, op, self.timer_at);
+        } else {
+            answer_caller(cx, waiting.caller, Err(ClientError::Overloaded { limit: CALLERS_MAX as u32 }));
+        }
+    }
+
+    /// Returns the dot of the write. If this attempt has none, because the disk failed, an earlier one may.
+    pub fn dot(&self) -> Option<Dot> {
+        self.new_state.as_ref().and_then(|state| state.dot).or(self.earlier_dot)
+    }
+
+    /// Returns the quorum with which the put must restart, if its callers need a different one than it is
+    /// trying to meet. Weaker quorums go first, because stronger ones may never be met.
+    pub fn next_needs(&self) -> Option<Needs> {
+        let current = self.request.needs;
+        let asked = || self.callers.iter().map(|waiting| waiting.needs);
+        let first = asked().find(|needs| *needs == current).or_else(|| asked().next())?;
+        let next = asked().fold(first, |next, needs| if needs.is_weaker_than(next) { needs } else { next });
+        (next != current).then_some(next)
+    }
+}

@@ -1,0 +1,111 @@
+//! Chooses more nodes for a put that cannot meet W with its first choice.
+
+use alloc::vec::Vec;
+
+use super::{Slot, Slots};
+use crate::model::id::NodeId;
+
+impl Slots {
+    /// Adds `nodes` as fallbacks, except those that the put already uses or lists.
+    pub fn add_fallbacks(&mut self, me: NodeId, nodes: &[NodeId]) {
+        for &node in nodes {
+            if node != me && !self.is_home(node) && !self.was_asked(node) && !self.fallbacks.contains(&node) {
+                self.fallbacks.push(node);
+            }
+        }
+    }
+
+    /// Returns whether so many fallbacks have failed that the order of the preference list is no longer
+    /// useful.
+    pub fn has_tried_many(&self) -> bool {
+        self.nodes_asked.len() >= 2 * self.slots.len() + 2
+    }
+
+    /// Replaces the fallbacks that have not been asked yet.
+    pub fn set_fallbacks(&mut self, me: NodeId, nodes: &[NodeId]) {
+        self.fallbacks.clear();
+        self.add_fallbacks(me, nodes);
+    }
+
+    /// Returns whether a slot is settled without the vote of its home.
+    pub fn has_replaced_home(&self) -> bool {
+        self.slots.iter().any(|slot| slot.is_settled && slot.voter != Some(slot.home))
+    }
+
+    /// Returns the available nodes that could still add a vote, in the format of [`Self::writes_to_send`].
+    /// These are the homes that have not voted and, for a slot without any vote, the fallbacks that were
+    /// asked for it, plus a new one.
+    pub fn writes_to_repeat(
+        &mut self,
+        me: NodeId,
+        suspected: impl Fn(NodeId) -> bool,
+    ) -> Vec<(NodeId, Option<NodeId>)> {
+        let mut writes = Vec::new();
+        for index in 0..self.slots.len() {
+            let Slot { home, voter, is_settled, .. } = self.slots[index];
+            if voter == Some(home) || !is_settled {
+                continue;
+            }
+            if home != me && !suspected(home) {
+                writes.push((home, None));
+                if !self.was_asked(home) {
+                    self.nodes_asked.push((home, home));
+                }
+            }
+            if voter.is_none() {
+                let another = self.take_fallback(&suspected);
+                self.nodes_asked.extend(another.map(|fallback| (fallback, home)));
+                let fallbacks =
+                    self.nodes_asked.iter().filter(|(node, slot_home)| *slot_home == home && *node != home);
+                let available = fallbacks.filter(|(node, _)| *node != me && !suspected(*node));
+                let hint_home = |node| (!self.full_fallbacks.contains(node)).then_some(home);
+                writes.extend(available.map(|(node, _)| (*node, hint_home(node))));
+            }
+        }
+        writes
+    }
+
+    /// Returns whether a home has no vote and no fallback left, while a fallback was spent on a home that
+    /// later voted itself.
+    pub fn has_misplaced_fallback(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
+        let is_spare = |&(node, home): &(NodeId, NodeId)| {
+            let is_available = !suspected(node) && !self.has_refused(node);
+            node != home && is_available && self.slots.iter().any(|slot| slot.voter == Some(home))
+        };
+        self.slots.iter().any(|slot| slot.is_settled && slot.voter.is_none())
+            && self.fallbacks.iter().all(|node| suspected(*node))
+            && self.nodes_asked.iter().any(is_spare)
+    }
+
+    /// Returns the nodes that have not replied, if those that have would give `total` votes when each had its
+    /// own slot.
+    pub fn nodes_to_do_without(&self, total: u8) -> Option<Vec<NodeId>> {
+        let votes = |node: &NodeId| self.slots.iter().any(|slot| slot.voter == Some(*node));
+        let has_answered = |node: &NodeId| {
+            votes(node) || self.holding_fallbacks.contains(node) || self.full_fallbacks.contains(node)
+        };
+        let is_spare = |(node, home): &&(NodeId, NodeId)| {
+            has_answered(node)
+                && !votes(node)
+                && self.slots.iter().any(|slot| slot.home == *home && slot.voter.is_some())
+        };
+        let voters = self.slots.iter().filter(|slot| slot.voter.is_some()).count();
+        let spares = self.nodes_asked.iter().filter(is_spare).count();
+        let involved = self.nodes_asked.iter().flat_map(|(node, home)| [*node, *home]);
+        (self.are_settled() && (voters + 1..=voters + spares).contains(&usize::from(total)))
+            .then(|| involved.filter(|node| !has_answered(node)).collect())
+    }
+
+    /// Returns the homes that have not voted, and the fallbacks that have not voted for them.
+    pub fn silent_nodes(&self) -> Vec<NodeId> {
+        let open = self.slots.iter().filter(|slot| slot.voter != Some(slot.home));
+        let silent_of = |slot: &Slot| {
+            let asked = self
+                .nodes_asked
+                .iter()
+                .filter(|(node, home)| *home == slot.home && slot.voter != Some(*node));
+            asked.map(|(node, _)| *node).chain([slot.home]).collect::<Vec<_>>()
+        };
+        open.flat_map(silent_of).collect()
+    }
+}

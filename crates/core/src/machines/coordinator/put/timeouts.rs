@@ -1,0 +1,191 @@
+//! Replicas, or a local store, that do not reply: a put replaces them, resends its state, and finally times
+//! out.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::running::Put;
+use super::{PutRequest, Puts, answer_caller};
+use crate::env::cx::{Caller, Cx};
+use crate::env::deadlines::Timer;
+use crate::io::boundary::event::Event;
+use crate::io::boundary::{ClientError, QuorumKind};
+use crate::io::storage::Ticket;
+use crate::machines::hinted_handoff::transfer_time;
+use crate::model::flaw::Flaw;
+use crate::model::id::{NodeId, OpId};
+use crate::model::time::Instant;
+use crate::model::version::Siblings;
+
+/// The storage request that issues the dot.
+#[derive(Debug, Default)]
+pub(super) struct LocalWrite {
+    /// `None` if the write already had its dot.
+    pub ticket: Option<Ticket>,
+    /// Whether the driver was asked to cancel the request.
+    pub is_stalled: bool,
+}
+
+/// The schedule for resending the state. The pause doubles each time.
+#[derive(Debug)]
+pub(super) struct Backoff {
+    due_at: Instant,
+    pause: Duration,
+}
+
+impl Backoff {
+    pub fn due_at(due_at: Instant) -> Self {
+        Self { due_at, pause: Duration::ZERO }
+    }
+
+    pub fn after_sending(cx: &Cx, state: &Siblings) -> Self {
+        let pause = 2 * cx.env.config.replica_timeout + transfer_time(state.value_bytes());
+        Self { due_at: cx.time() + pause, pause }
+    }
+
+    fn double(&mut self, cx: &Cx) {
+        self.pause = self.pause.max((2 * self.pause).min(cx.env.config.request_timeout));
+        self.due_at = cx.time() + self.pause;
+    }
+}
+
+impl Puts {
+    /// Replaces the nodes that have not stored the write in time. Returns requests for another node only
+    /// under a planted bug.
+    pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
+        let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
+        put.expire_callers(cx);
+        if put.new_state.is_none() {
+            return put.wait_for_store(cx, op);
+        }
+        // A put with a long timeout must not hold up a ring change.
+        let is_overdue = cx.time().since(put.started_at) >= cx.env.config.request_timeout;
+        let silent_nodes = put.must_move_fallback(cx);
+        if (is_overdue || put.next_needs().is_some()) && self.restart_if_outdated(cx, op) {
+            return Vec::new();
+        }
+        if silent_nodes.is_some_and(|nodes| self.restart(cx, op, &nodes)) {
+            return Vec::new();
+        }
+        let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
+        // A large state is not resent in time, so this is the only chance to ask a leaving member.
+        if put.callers.iter().any(|waiting| waiting.expires_at <= put.resend.due_at) {
+            put.add_leaving_fallbacks(cx);
+        }
+        let sent_at = put.sent_at;
+        for node in put.slots.pending_nodes(cx.me()) {
+            if put.is_only_slow(cx, node) {
+                continue;
+            }
+            cx.foreground_silence(node, sent_at);
+            cx.record_missed_reply(node, sent_at);
+            if cx.has(Flaw::HintsForSuspectsOnly) && !cx.env.is_unavailable(node) {
+                put.settle_without_hints(node);
+            } else if is_overdue || put.is_urgent(cx) || cx.may_replace(node) {
+                put.replace_node(cx, op, node);
+            }
+        }
+        put.resend_state(cx, op);
+        put.sent_at = cx.time();
+        put.rearm(cx, op, cx.time() + cx.env.config.replica_timeout);
+        self.advance(cx, op);
+        Vec::new()
+    }
+
+    /// Sends the acknowledgements that [`Startup`](crate::env::startup::Startup) was holding back until the node
+    /// had saved that it may have the only copy of some writes.
+    pub fn on_unreplicated_writes_saved(&mut self, cx: &mut Cx) {
+        for op in self.running.iter().map(|(op, _)| *op).collect::<Vec<_>>() {
+            self.advance(cx, op);
+        }
+    }
+}
+
+impl Put {
+    /// Arms the timer for `at`, or for a caller's deadline if that is earlier.
+    pub fn rearm(&mut self, cx: &mut Cx, op: OpId, at: Instant) {
+        cx.disarm(self.timer_at, Timer::Put(op));
+        self.timer_at = self.callers.iter().map(|waiting| waiting.expires_at).fold(at, Instant::min);
+        cx.arm(self.timer_at, Timer::Put(op));
+    }
+
+    fn expire_callers(&mut self, cx: &mut Cx) {
+        let now = cx.time();
+        let error = if self.tally.is_met() {
+            ClientError::Timeout { needed: self.request.needs.total, got: self.homes_with_copy() as u8 }
+        } else {
+            self.tally.timeout(QuorumKind::W, QuorumKind::Pw)
+        };
+        for waiting in self.callers.extract_if(.., |waiting| waiting.expires_at <= now) {
+            answer_caller(cx, waiting.caller, Err(error.clone()));
+        }
+    }
+
+    /// Returns whether a caller has used half of its time, after which the budget for resends is ignored.
+    fn is_urgent(&self, cx: &Cx) -> bool {
+        self.callers.iter().any(|waiting| cx.is_urgent(self.started_at, waiting.expires_at))
+    }
+
+    /// Resends the state to the available nodes that could still count towards W. A message may have been
+    /// lost, or a node may have come back.
+    fn resend_state(&mut self, cx: &mut Cx, op: OpId) {
+        if self.callers.is_empty() || cx.time() < self.resend.due_at {
+            return;
+        }
+
+        if self.request.needs.sloppy {
+            let list = cx.placement(&self.request.key, self.request.needs.n).list;
+            self.slots.add_fallbacks(cx.me(), list.fallbacks());
+            self.add_leaving_fallbacks(cx);
+        }
+        if !self.slots.has_replaced_home() || !(self.is_urgent(cx) || cx.try_spend_retry_budget()) {
+            return;
+        }
+        let writes = self.slots.writes_to_repeat(cx.me(), |node| cx.env.is_unavailable(node));
+        if !writes.is_empty() {
+            self.resend.double(cx);
+        }
+        for (node, hint_home) in writes {
+            self.send(cx, op, node, hint_home);
+        }
+    }
+
+    /// Returns the nodes to avoid, if the put must restart so that a fallback can stand in for a different
+    /// home.
+    ///
+    /// Within one put it cannot, because its reply does not say which hint it stored. Unless enough nodes
+    /// have replied, this happens only once, or slow nodes might never count.
+    fn must_move_fallback(&self, cx: &Cx) -> Option<Vec<NodeId>> {
+        if cx.time() < self.resend.due_at {
+            return None;
+        }
+        self.slots.nodes_to_do_without(self.request.needs.total).or_else(|| {
+            let may_help = !self.has_moved_fallback
+                && self.slots.has_misplaced_fallback(|node| cx.env.is_unavailable(node));
+            may_help.then(|| self.slots.silent_nodes())
+        })
+    }
+
+    /// Waits for a store that has not applied the write yet. Asks the driver to cancel the update if no
+    /// caller is left, or if the store hangs and another node could coordinate the put.
+    fn wait_for_store(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
+        self.rearm(cx, op, cx.time() + cx.env.config.forward_timeout);
+        let is_abandoned =
+            self.callers.is_empty() && cx.time().since(self.started_at) >= cx.env.config.forward_timeout;
+        let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
+        let must_move = !self.request.is_last_resort
+            && cx.storage_is_stalled()
+            && cx.preference_list(&self.request.key, self.request.needs.n).nodes().iter().any(is_available);
+        let Some(ticket) =
+            self.local_write.ticket.filter(|_| !self.local_write.is_stalled && (is_abandoned || must_move))
+        else {
+            return Vec::new();
+        };
+        if cx.has(Flaw::HungDiskPassesPutOn) {
+            return self.take_callers(|_| true);
+        }
+        self.local_write.is_stalled = true;
+        cx.event(Event::StoreStalled { ticket });
+        Vec::new()
+    }
+}

@@ -1,0 +1,609 @@
+//! Spreads the cluster state by gossip.
+//!
+//! In every interval, a node sends the digest of its state to one random peer. If the digests differ, the two
+//! exchange their full states. Soon after a change, a node also sends its new state to a few peers, which
+//! pass it on.
+//!
+//! Gossip also carries the questions and answers by which a node checks its disk after a
+//! [start](crate::env::startup).
+
+mod peers;
+mod planted_bugs;
+mod startup_actions;
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use self::peers::Peers;
+use crate::env::cx::{Cx, Env};
+use crate::env::deadlines::Timer;
+use crate::env::invariants::Inspection;
+use crate::env::pending_storage::Waiter;
+use crate::env::startup::{PEERS_ASKED_MAX, PeerData, Stage, Startup, is_sole_founder};
+use crate::io::boundary::AdminReply;
+use crate::io::boundary::event::Event;
+use crate::io::boundary::output::Output;
+use crate::io::message::MembershipMessage;
+use crate::io::message::envelope::Message;
+use crate::io::storage::request::StorageOp;
+use crate::model::encodings::address::Capabilities;
+use crate::model::flaw::Flaw;
+use crate::model::id::{CallId, NodeId};
+use crate::model::membership::boots::RescueNotes;
+use crate::model::membership::cluster::{Cluster, ClusterDigest};
+use crate::model::membership::member::{MemberStatus, Progress};
+use crate::model::membership::plan::{Plan, PlanError};
+use crate::model::membership::store_copies::{StoreMark, StoreMarks};
+use crate::model::ring::{Partition, Phase, RingVersion};
+use crate::model::time::Instant;
+
+/// The number of peers to which a node sends a new state.
+const FAN_OUT: usize = 3;
+/// While the node is waiting for something, it gossips this many times as often.
+const FAST_GOSSIP_FACTOR: u32 = 8;
+
+pub(crate) fn admin_reply(cx: &mut Cx, call: CallId, result: Result<Option<Plan>, PlanError>) {
+    cx.out.push(Output::AdminReply(AdminReply { call, result }));
+}
+
+pub(crate) fn send_state(cx: &mut Cx, node: NodeId) {
+    let cluster = Arc::clone(&cx.env.cluster);
+    cx.send(node, Message::Membership(MembershipMessage::State { cluster, ready: cx.startup.is_serving() }));
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Gossip {
+    peers: Peers,
+    /// How much the peers' stores contained, which they ask for after a start.
+    marks: StoreMarks,
+    timer: Option<Instant>,
+    /// Whether the state has changed since it was last sent to a peer.
+    has_news: bool,
+    saved: SavedState,
+    saving: Option<SavedState>,
+    /// The number of changes to the state since this node started.
+    revision: u64,
+    /// Operators' calls that wait until the revision with their change is on disk.
+    unanswered_calls: Vec<(CallId, Option<Plan>, u64)>,
+    /// Whether this node leaves as soon as its running requests have finished. It rejects new ones, or it
+    /// might never be idle.
+    is_closing: bool,
+    /// The peers that have sent requests, and whose states this node has not seen yet.
+    peers_to_greet: BTreeSet<NodeId>,
+    /// The peers whose states this node has answered with its own since `answered_since`.
+    answered: BTreeSet<NodeId>,
+    answered_since: Instant,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct SavedState {
+    digest: ClusterDigest,
+    ring: RingVersion,
+    fence: u64,
+    reaping_fence: u64,
+    rescue_notes: RescueNotes,
+    revision: u64,
+}
+
+impl SavedState {
+    fn of(cx: &Cx, revision: u64) -> Self {
+        let env = &*cx.env;
+        let ring = env.cluster.ring.version();
+        let fence = env.cluster.fence;
+        let reaping_fence = env.cluster.reaping_fence();
+        let rescue_notes = cx.startup.notes_to_save();
+        Self { digest: env.cluster_digest, ring, fence, reaping_fence, rescue_notes, revision }
+    }
+}
+
+/// The work in progress that can delay a change in this node's membership.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct WorkInProgress {
+    /// The oldest version of the ring that a running request uses.
+    pub oldest_ring: Option<RingVersion>,
+    /// Whether the node is forwarding or coordinating a put. Even one that has responded may still store a
+    /// hint.
+    pub has_puts: bool,
+    /// Whether the node has no data to hand off, no hints to deliver, and no storage work besides its routine
+    /// scans.
+    pub is_drained: bool,
+}
+
+impl Gossip {
+    pub fn note_mark(&mut self, node: NodeId, mark: StoreMark) {
+        self.marks.note(node, mark);
+    }
+
+    /// Returns whether this node serves clients: it has finished starting, and is an active member that is
+    /// not about to leave.
+    pub fn serves(&self, env: &Env, startup: &Startup) -> bool {
+        startup.is_serving() && !self.is_closing && env.cluster.is_active(env.config.node)
+    }
+
+    /// Returns whether the state has been sent and saved, no ring change is in progress, and this node has
+    /// reported that it uses the current ring. A leaving member that is no longer a home is not idle, because
+    /// it has yet to report that it has left.
+    pub fn is_idle(&self, cluster: &Cluster, me: NodeId) -> bool {
+        let seen = cluster.members.get(&me).map(|member| member.progress.seen);
+        !self.has_news
+            && self.saving.is_none()
+            && cluster.ring.phase().is_none()
+            && (cluster.status(me) != Some(MemberStatus::Leaving) || cluster.ring.members().contains(&me))
+            && (seen == Some(cluster.ring.version()) || !cluster.is_active(me))
+    }
+
+    pub fn start(&mut self, cx: &mut Cx) {
+        if cx.env.boot.cluster.is_some() {
+            self.saved = SavedState::of(cx, self.revision);
+            cx.startup.expect_all_members(cx.env);
+            let is_lost = cx.env.cluster.is_lost(cx.me());
+            cx.env.needs_recovery = is_lost && !cx.has(Flaw::RecoveryForgottenByRestart);
+        }
+        for (node, member) in cx.env.cluster.members.iter() {
+            if *node != cx.env.config.node && !member.contact.value.address.is_empty() {
+                cx.out.push(Output::Contact { node: *node, contact: member.contact.value.clone() });
+            }
+        }
+        // A disk with a cluster state may be a stale copy. Do not announce this boot until that has been
+        // ruled out.
+        if cx.env.boot.cluster.is_none() {
+            self.update_own_entry(cx);
+        }
+        let is_alone = cx.env.cluster.members.keys().all(|node| *node == cx.me());
+        if is_alone && cx.env.cluster.is_active(cx.me()) {
+            self.serve_if_cleared(cx, None);
+        }
+        self.send_digest_to_many(cx);
+        self.rearm(cx);
+    }
+
+    /// Updates this node's entry in the cluster state: its contact, and the current boot of its store.
+    fn update_own_entry(&mut self, cx: &mut Cx) {
+        let me = cx.me();
+        let config = &cx.env.config;
+        let capabilities =
+            if config.announces_features { Capabilities::ALL } else { Capabilities::WITHOUT_FEATURES };
+        let contact = config.contact.announcing(capabilities);
+        if cx.env.cluster.is_gone(me) {
+            return;
+        }
+        let store = cx.env.boot.store;
+        let boot = cx.startup.boot().clone();
+        self.change(cx, |cluster| {
+            cluster.set_contact(me, &contact);
+            cluster.members.update(me, |member| member.boots.entry(store).or_default().merge(&boot));
+        });
+    }
+
+    /// Changes the cluster state, takes the steps that follow from that, and gossips the result.
+    pub fn change<R>(&mut self, cx: &mut Cx, change: impl FnOnce(&mut Cluster) -> R) -> R {
+        let mut changed = Cluster::clone(&cx.env.cluster);
+        let result = change(&mut changed);
+        changed.take_steps();
+        self.adopt(cx, changed);
+        result
+    }
+
+    fn adopt(&mut self, cx: &mut Cx, mut changed: Cluster) {
+        if cx.startup.is_serving() && cx.env.config.announces_features {
+            changed.log_boot(cx.me(), &cx.env.boot);
+        }
+        if changed == *cx.env.cluster {
+            return;
+        }
+        let me = cx.me();
+        cx.env.cluster_digest = changed.digest();
+        let before = core::mem::replace(&mut cx.env.cluster, Arc::new(changed));
+        let now = Arc::clone(&cx.env.cluster);
+        let mut has_status_changed = false;
+        for (node, known, member) in now.members.changed_since(&before.members) {
+            if node != me && known.is_none_or(|known| known.contact.value != member.contact.value) {
+                cx.out.push(Output::Contact { node, contact: member.contact.value.clone() });
+            }
+            if known.is_some_and(|known| known.lost != member.lost) {
+                self.marks.forget_earlier_boots(node);
+            }
+        }
+        for (node, status) in now.statuses_changed_since(&before) {
+            cx.event(Event::MemberChanged { node, status });
+            has_status_changed = true;
+        }
+        for bucket in now.newly_last_write_wins(&before) {
+            cx.event(Event::LastWriteWins { bucket });
+        }
+        if !now.has_same_driver_metadata(&before) {
+            cx.event(Event::MetadataChanged);
+        }
+        if has_status_changed {
+            cx.env.members_changed = true;
+            cx.startup.on_members_changed(&now);
+            cx.env.liveness.set_peers(me, now.remaining_nodes());
+        }
+        if now.ring.phase() == Some(Phase::Copying) && now.replica_counts() != before.replica_counts() {
+            cx.env.replica_counts_changed = true;
+        }
+        if before.ring.version() != now.ring.version() {
+            if now.ring.epoch() == before.ring.epoch() {
+                cx.event(Event::RingSuperseded { lost: before.ring.version(), by: now.ring.version() });
+            }
+            cx.event(Event::RingChanged { version: now.ring.version(), phase: now.ring.phase() });
+        }
+        self.revision += 1;
+        self.has_news = true;
+        self.gossip_soon(cx);
+        if now.reaping_fence() > before.reaping_fence() && cx.startup.is_serving() {
+            self.save(cx);
+        }
+    }
+
+    /// Returns whether this node would remember `fence` after a crash. Only then may it agree to reap under
+    /// it.
+    pub fn has_saved_fence(&self, fence: u64) -> bool {
+        self.saved.fence >= fence
+    }
+
+    /// Records that tombstones are about to be reaped under `fence`, and notifies their `homes`.
+    pub fn announce_reaping(&mut self, cx: &mut Cx, fence: u64, homes: BTreeSet<NodeId>) {
+        if !cx.env.cluster.has_recorded_reaping(fence) {
+            self.change(cx, |cluster| cluster.record_reaping(fence));
+            let me = cx.me();
+            homes.into_iter().filter(|home| *home != me).for_each(|home| send_state(cx, home));
+        }
+    }
+
+    /// Returns whether the fence of the last reaping is on disk. Until then the tombstones must stay, because
+    /// after a power failure nothing else would keep a stale disk from bringing their keys back.
+    pub fn has_saved_reaping(&self, env: &Env) -> bool {
+        self.saved.reaping_fence >= env.cluster.reaping_fence()
+    }
+
+    /// Adopts the fence that `from` has reported.
+    pub fn adopt_fence(&mut self, cx: &mut Cx, from: NodeId, fence: u64) {
+        if fence > cx.env.cluster.fence && self.has_compared_with(cx, from) {
+            self.raise_fence(cx, fence);
+        }
+    }
+
+    /// Raises the fence, unless it is already as high. Gossip spreads it to the other nodes.
+    pub fn raise_fence(&mut self, cx: &mut Cx, fence: u64) {
+        if fence > cx.env.cluster.fence {
+            self.change(cx, |cluster| cluster.fence = cluster.fence.max(fence));
+        }
+    }
+
+    /// Answers an operator's call once the changed state is on disk.
+    pub fn answer_when_saved(&mut self, cx: &mut Cx, call: CallId, plan: Option<Plan>) {
+        if self.saved == SavedState::of(cx, self.revision) {
+            return admin_reply(cx, call, Ok(plan));
+        }
+        self.unanswered_calls.push((call, plan, self.revision));
+        self.save(cx);
+    }
+
+    /// Reports to the other members that this node has durably stored `partition`, as its saved ring
+    /// requires.
+    pub fn report_received(&mut self, cx: &mut Cx, partition: Partition) {
+        let me = cx.me();
+        cx.event(Event::PartitionReceived { partition });
+        self.change(cx, |cluster| {
+            cluster.members.update(me, |member| _ = member.progress.received.insert(partition));
+        });
+    }
+
+    pub fn on_message(&mut self, cx: &mut Cx, from: NodeId, message: MembershipMessage) {
+        if cx.env.cluster.is_gone(from) {
+            // The sender may not know that it has left, or may have been restarted. Send it the current
+            // state.
+            if let MembershipMessage::Digest { digest, ready }
+            | MembershipMessage::Greeting { digest, ready, .. } = message
+                && (digest != cx.env.cluster_digest || !ready)
+            {
+                send_state(cx, from);
+            }
+            return;
+        }
+        match message {
+            MembershipMessage::Digest { digest, ready } => {
+                // This message does not say whether the peer has all its data, but the cluster state does.
+                let is_lost = cx.env.cluster.is_lost(from);
+                self.on_digest(cx, from, digest, PeerData::reported(ready, !is_lost), None);
+            }
+            MembershipMessage::Greeting { digest, ready, whole, mine, yours } => {
+                if !ready && cx.startup.is_serving() {
+                    // The peer is waiting to hear what others remember of its store. Send that even if the
+                    // digests differ, because `on_digest` then sends only the cluster state.
+                    self.send_digest(cx, from);
+                }
+                self.marks.note(from, mine);
+                if let Some(seen) = cx.startup.boot_that_had_more(cx.env, yours) {
+                    self.declare_stale(cx, seen);
+                }
+                self.on_digest(cx, from, digest, PeerData::reported(ready, whole), Some(mine.boot));
+            }
+            MembershipMessage::State { cluster, ready } => self.on_state(cx, from, &cluster, ready),
+            MembershipMessage::Occupied(conflict) => {
+                if cx.startup.note_rejection(cx.env, cx.now.monotonic, from, conflict) {
+                    self.declare_stale(cx, cx.env.boot.number);
+                }
+            }
+        }
+    }
+
+    fn on_digest(
+        &mut self,
+        cx: &mut Cx,
+        from: NodeId,
+        digest: ClusterDigest,
+        data: PeerData,
+        boot: Option<u64>,
+    ) {
+        cx.startup.note_answer(cx.env, cx.now.monotonic, from, data, boot);
+        cx.startup.note_heard(from);
+        let ready = data != PeerData::Undecided;
+        if digest != cx.env.cluster_digest {
+            // A node that is starting on an empty disk has only assumptions about the cluster. A serving peer
+            // knows better, and sends its state as soon as it hears from this node.
+            let is_assumed = cx.startup.is_checking_new_disk(cx.env);
+            if !(is_assumed && ready) {
+                send_state(cx, from);
+            } else if !self.all_peers(cx).contains(&from) {
+                // The peer joined after the bootstrap, so this node does not know it, and has sent it
+                // nothing. All peers that this node knows may have left.
+                self.send_digest(cx, from);
+            }
+        } else {
+            if !ready && cx.startup.is_serving() {
+                self.send_digest(cx, from);
+            }
+            cx.startup.note_compared(cx.env, from, &cx.env.cluster);
+        }
+        if digest == cx.env.cluster_digest || cx.env.boot.cluster.is_some() {
+            self.serve_if_cleared(cx, Some(data));
+        }
+    }
+
+    fn on_state(&mut self, cx: &mut Cx, from: NodeId, theirs: &Cluster, ready: bool) {
+        cx.startup.note_if_waiting_to_join(cx.env);
+        if !cx.env.cluster.is_same_cluster(theirs) {
+            if !cx.startup.has_assumed_wrong_cluster(cx.env, theirs, ready) {
+                return cx.event(Event::Foreign { node: from });
+            }
+            cx.env.forget_assumed_founding();
+        }
+        self.check_own_store(cx, theirs);
+        let is_complete = theirs.members.get(&from).is_some_and(|member| !member.lost.value);
+        let data = PeerData::reported(ready, is_complete);
+        if cx.startup.stage() == Stage::Stale {
+            cx.startup.note_answer(cx.env, cx.now.monotonic, from, data, None);
+            return Self::note_state_while_stale(cx, from, theirs);
+        }
+        let is_lost = cx.startup.lacks_data(cx.env, theirs);
+        let is_recovering_stale_disk = cx.startup.keeps_stale_data() && cx.env.cluster.is_lost(cx.me());
+        cx.startup.note_compared(cx.env, from, theirs);
+        let keeps_own_on_tie = cx.has(Flaw::MetadataTiePrefersLocal);
+        let differs = *theirs != *cx.env.cluster;
+        if differs {
+            let mut merged = Cluster::clone(&cx.env.cluster);
+            merged.merge(theirs);
+            if keeps_own_on_tie {
+                merged.keep_own_props_on_tie(&cx.env.cluster);
+            }
+            self.adopt(cx, merged);
+        }
+        if is_recovering_stale_disk {
+            self.change(cx, Cluster::void_stamps);
+        }
+        if is_lost || is_recovering_stale_disk {
+            // This must come after the merge. The peers' state may contain this node's earlier contact, and
+            // its report of an earlier loss, with higher counts than this node had. Those must not replace
+            // the new ones.
+            self.update_own_entry(cx);
+            cx.env.needs_recovery |= is_lost;
+            self.set_lost(cx, true);
+        }
+        // A serving node answers one that is still starting. Two starting nodes must not answer each other,
+        // because they would never stop.
+        let is_news = (differs || is_lost) && *cx.env.cluster != *theirs && !keeps_own_on_tie;
+        if (is_news && (is_lost || self.may_answer_state(cx, from))) || (!ready && cx.startup.is_serving()) {
+            send_state(cx, from);
+        }
+        self.serve_if_cleared(cx, Some(data));
+    }
+
+    /// Allows one answer per peer and interval. While the state changes faster than a round trip, every
+    /// answer is outdated on arrival and would be answered in turn, until the link is saturated.
+    fn may_answer_state(&mut self, cx: &Cx, from: NodeId) -> bool {
+        if cx.time().since(self.answered_since) >= cx.env.config.gossip_interval {
+            self.answered_since = cx.time();
+            self.answered.clear();
+        }
+        self.answered.insert(from)
+    }
+
+    pub fn on_timer(&mut self, cx: &mut Cx, work: WorkInProgress) {
+        self.timer = None;
+        if cx.startup.stage() == Stage::Stale {
+            self.keep_data_if_cleared(cx);
+            assert!(
+                cx.startup.stage() == Stage::Stale || cx.env.needs_recovery,
+                "a node keeps a stale disk without fetching the rest"
+            );
+            self.send_digest_to_all(cx);
+            return self.rearm(cx);
+        }
+        if cx.startup.stage() == Stage::Checking {
+            let is_time_up = cx.env.boot.cluster.is_some() && cx.startup.is_time_up(cx.env, cx.time());
+            if is_time_up || is_sole_founder(cx.env) {
+                self.serve_if_cleared(cx, None);
+            }
+            self.send_digest_to_many(cx);
+        } else if core::mem::take(&mut self.has_news) {
+            for node in self.random_peers(cx, FAN_OUT) {
+                send_state(cx, node);
+            }
+        } else if let Some(node) = self.random_peers(cx, 1).pop() {
+            self.send_digest(cx, node);
+        }
+        for node in core::mem::take(&mut self.peers_to_greet) {
+            // A serving peer does not answer a digest that equals its own, so the comparison would never end.
+            let is_compared = cx.startup.is_compared_with(cx.env, node);
+            let digest = if is_compared { cx.env.cluster_digest } else { ClusterDigest::default() };
+            self.greet(cx, node, digest);
+        }
+        let has_recovered = cx.env.recovering.is_empty() && !cx.env.needs_recovery;
+        if cx.env.cluster.is_lost(cx.me()) && has_recovered && cx.startup.is_serving() {
+            self.set_lost(cx, false);
+        }
+        cx.startup.on_gossip_timer(cx.env);
+        self.save(cx);
+        self.report_progress(cx, work);
+        self.rearm(cx);
+    }
+
+    /// Saves the state, unless it is already on disk.
+    ///
+    /// On a new disk, the node saves nothing until it has heard from the cluster. Otherwise the next start
+    /// would find a cluster state, and would not notice that the disk may have replaced a lost one.
+    pub fn save(&mut self, cx: &mut Cx) {
+        if cx.startup.is_checking_new_disk(cx.env) {
+            return;
+        }
+        let state = SavedState::of(cx, self.revision);
+        if self.saving.is_none() && state != self.saved && cx.storage_has_room() {
+            self.saving = Some(state);
+            let cluster = Arc::clone(&cx.env.cluster).with_rescue_notes(state.rescue_notes);
+            cx.storage(StorageOp::SaveCluster { cluster }, Waiter::ClusterSaved);
+        }
+    }
+
+    pub fn on_saved(&mut self, cx: &mut Cx, is_saved: bool) {
+        if let Some(state) = self.saving.take()
+            && is_saved
+        {
+            self.saved = state;
+            cx.startup.on_notes_saved(state.rescue_notes);
+        }
+        let saved = self.saved.revision;
+        let decided =
+            self.unanswered_calls.extract_if(.., |(_, _, revision)| *revision <= saved || !is_saved);
+        for (call, plan, revision) in decided {
+            admin_reply(cx, call, if revision <= saved { Ok(plan) } else { Err(PlanError::NotKept) });
+        }
+        let is_urgent = !self.has_saved_reaping(cx.env) || cx.startup.holds_back_unreplicated_writes();
+        if !self.unanswered_calls.is_empty() || (is_saved && is_urgent) {
+            self.save(cx);
+        }
+        self.gossip_soon(cx);
+    }
+
+    /// Reports a version of the ring once it is on disk and no request uses an older one. Reports that this
+    /// node has left once it has nothing more to hand off.
+    fn report_progress(&mut self, cx: &mut Cx, work: WorkInProgress) {
+        let me = cx.me();
+        let version = cx.env.cluster.ring.version();
+        let Some(member) = cx.env.cluster.members.get(&me) else { return };
+        let is_finished = work.oldest_ring.is_none_or(|oldest| oldest >= version);
+        if cx.startup.is_serving()
+            && member.status.is_active()
+            && member.progress.seen < version
+            && self.saved.ring == version
+            && is_finished
+        {
+            let store = cx.env.boot.store;
+            let is_founder = cx.env.config.founders.contains(&me);
+            return self.change(cx, |cluster| {
+                if is_founder {
+                    cluster.propose_id(me, store);
+                }
+                let progress = Progress { seen: version, received: BTreeSet::new() };
+                cluster.members.update(me, |member| member.progress = progress);
+            });
+        }
+        let is_relieved = cx.env.cluster.status(me) == Some(MemberStatus::Leaving)
+            && !cx.env.cluster.ring.members().contains(&me);
+        let is_done =
+            cx.env.cluster.ring.phase().is_none() && member.progress.seen == version && work.is_drained;
+        self.is_closing = is_relieved && (is_done || self.is_closing);
+        if self.is_closing && is_done && work.oldest_ring.is_none() && !work.has_puts {
+            assert!(cx.env.hint_totals.totals().is_empty(), "a node leaves with hints");
+            assert!(cx.env.pending_storage.busy_since().is_none(), "a node leaves while it stores a write");
+            self.change(cx, |cluster| cluster.set_status(me, MemberStatus::Left));
+        }
+    }
+
+    fn random_peers(&mut self, cx: &mut Cx, count: usize) -> Vec<NodeId> {
+        self.all_peers(cx);
+        self.peers.choose(count, || cx.random())
+    }
+
+    fn all_peers(&mut self, cx: &Cx) -> &[NodeId] {
+        self.peers.update(&cx.startup.latest_cluster(cx.env).members, &cx.env.config)
+    }
+
+    /// Sends the digest to at most [`PEERS_ASKED_MAX`] random peers. That is enough to reach one that knows
+    /// the current state.
+    fn send_digest_to_many(&mut self, cx: &mut Cx) {
+        if self.all_peers(cx).len() <= PEERS_ASKED_MAX {
+            return self.send_digest_to_all(cx);
+        }
+        self.random_peers(cx, PEERS_ASKED_MAX).into_iter().for_each(|node| self.send_digest(cx, node));
+    }
+
+    fn send_digest_to_all(&mut self, cx: &mut Cx) {
+        let peers = self.all_peers(cx).to_vec();
+        peers.into_iter().for_each(|node| self.send_digest(cx, node));
+    }
+
+    /// Sends `node` the digest of the cluster state. Once this node knows how much its own store contains, it
+    /// adds what it remembers of the store of `node`.
+    fn send_digest(&self, cx: &mut Cx, node: NodeId) {
+        self.greet(cx, node, cx.env.cluster_digest);
+    }
+
+    fn greet(&self, cx: &mut Cx, node: NodeId, digest: ClusterDigest) {
+        let ready = cx.startup.is_serving();
+        let is_lost = cx.env.cluster.is_lost(cx.me());
+        let message = match cx.startup.own_mark() {
+            Some(mine) => {
+                let is_complete = ready && !is_lost;
+                let yours = self.marks.of(node);
+                MembershipMessage::Greeting { digest, ready, whole: is_complete, mine, yours }
+            }
+            None => MembershipMessage::Digest { digest, ready },
+        };
+        cx.send(node, Message::Membership(message));
+    }
+
+    fn gossip_soon(&mut self, cx: &mut Cx) {
+        let soon = cx.time() + cx.env.config.gossip_interval / FAST_GOSSIP_FACTOR;
+        if self.timer.is_none_or(|at| at > soon) {
+            cx.rearm(&mut self.timer, soon, Timer::Gossip);
+        }
+    }
+
+    fn rearm(&mut self, cx: &mut Cx) {
+        let interval = cx.env.config.gossip_interval;
+        let me = cx.me();
+        let is_busy = !self.is_idle(&cx.env.cluster, me) || !cx.startup.is_serving();
+        let interval = if is_busy { interval / FAST_GOSSIP_FACTOR } else { interval };
+        cx.rearm(&mut self.timer, cx.time() + interval, Timer::Gossip);
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        assert!(node.has_timer(self.timer, Timer::Gossip), "gossip has no timer");
+        assert!(
+            self.saved.revision <= self.revision,
+            "the saved cluster state is newer than the current one"
+        );
+        if self.saving.is_some() {
+            assert!(
+                node.may_await_store(|waiter| matches!(waiter, Waiter::ClusterSaved)),
+                "gossip waits for a save that is not running"
+            );
+        }
+        if let Some((.., revision)) = self.unanswered_calls.first() {
+            assert!(*revision >= self.saved.revision, "an operator waits for a change that is saved");
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Retains tombstones for longer than backups are kept, so that a restored disk is merely behind, and cannot
+//! bring deleted values back.
+//!
+//! When all members have agreed, the first home gives the tombstone a [retention timestamp](Stamp) instead of
+//! deleting it. That hides it from the reaper's scans until the [sweeper](crate::machines::expire::Sweeper) releases
+//! it. When all have agreed again, the first home finds the timestamp, and the tombstone is deleted.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::{Reaper, is_old};
+use crate::env::cx::Cx;
+use crate::env::pending_storage::Waiter;
+use crate::model::key::Key;
+use crate::model::membership::Feature;
+use crate::model::record::{Change, Stamp, Update};
+use crate::model::ring::RingVersion;
+use crate::model::version::Siblings;
+
+/// The number of rounds before a retention timestamp is set. No disk with a higher fence than those of the
+/// second round has an older version of the key. In the third, all members save such a fence, so every copy
+/// of a disk that is made during the retention has one.
+pub(super) const AGREEMENTS: u8 = 3;
+
+/// Returns the retention period, or `None` if tombstones are not retained.
+pub(super) fn in_force(cx: &Cx) -> Option<Duration> {
+    cx.env.config.tombstone_retention.filter(|_| cx.env.cluster.has_feature(Feature::RetainedTombstones))
+}
+
+impl Reaper {
+    pub(super) fn stamp(&mut self, cx: &Cx, key: Key, stamp: Stamp, valid_from: u64) {
+        let waiter = Waiter::ReapStamp { ring: cx.env.cluster.ring.version() };
+        self.updates.push_back((key, Update::Stamp { stamp, valid_from }, waiter));
+    }
+
+    /// Reaps the tombstone if it has a valid timestamp whose retention is over. `ring` is that of its last
+    /// round.
+    pub fn on_stamped(&mut self, cx: &Cx, key: &Key, ring: RingVersion, change: &Change) {
+        let Some(Stamp { fence, due: None, .. }) = change.stamp else { return };
+        if fence >= cx.env.cluster.stamps_valid_from() && ring == cx.env.cluster.ring.version() {
+            self.drop_on_all_homes(cx, key, change.siblings.digest(), fence);
+        }
+    }
+
+    /// Hides the tombstones that other nodes reap from this node's scans, shortly before those nodes
+    /// timestamp them. They reappear after each retention period, because this node may have become their
+    /// first home.
+    pub(super) fn leave_to_first_homes(
+        &mut self,
+        cx: &Cx,
+        records: Vec<(Key, Siblings)>,
+        reap_after: Duration,
+    ) {
+        let Some(retention) = records.first().and_then(|_| in_force(cx)) else { return };
+        // A short retention would cost two updates to save one scan.
+        if retention <= reap_after && cx.time() < self.backlog_until {
+            return;
+        }
+        let time = cx.cluster_time();
+        for (key, siblings) in records {
+            if is_old(&siblings, time.for_reads, reap_after) {
+                self.stamp(cx, key, Stamp::new(siblings.digest(), 0, time.for_writes, retention), u64::MAX);
+            }
+        }
+    }
+}

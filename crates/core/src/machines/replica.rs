@@ -1,0 +1,17 @@
+//! The replica's side of a node: the [record](Record) that it stores for each key, and the [updates](Update)
+//! that change it.
+//!
+//! The state machines that serve and repair records live here too, but are private.
+
+mod rebuild;
+pub(crate) mod recent_writes;
+mod serve;
+
+pub(crate) use self::rebuild::RecordRebuilder;
+pub(crate) use self::serve::ReplicaServer;
+#[doc(hidden)]
+pub use crate::compat::former_names::{AfterLastHint, Refused, Settled, Written};
+pub use crate::compat::record::{Change, Record, Update};
+pub use crate::io::config::HintTotal;
+pub use crate::model::limits::REAP_BATCH_MAX;
+pub use crate::model::record::{LastHintAction, UpdateError, Write, WriteContent};

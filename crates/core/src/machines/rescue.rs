@@ -1,0 +1,218 @@
+//! Rescues the writes that a node has coordinated on a stale disk, before the disk is quarantined because it
+//! is too old to be merged, or the node is no longer a member.
+//!
+//! A node can serve for a while before it learns that its disk is stale. With `w = 1`, or with only former
+//! members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their
+//! dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk
+//! was copied, so it sends them only if their bucket has an `n_val` of 1, or
+//! [imported keys](crate::model::membership::boots).
+//!
+//! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes
+//! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
+//!
+//! A rescue changes nothing on the disk. After a crash, the next boot repeats it.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::env::cx::Cx;
+use crate::env::invariants::Inspection;
+use crate::env::peer_requests::Requester;
+use crate::env::pending_storage::Waiter;
+use crate::env::startup::rescue_order::RescueOrder;
+use crate::io::message::envelope::Message;
+use crate::io::message::{ReplicaMessage, rescued_write};
+use crate::io::storage::request::StorageOp;
+use crate::io::storage::{Page, StorageError};
+use crate::machines::hinted_handoff::transfer_time;
+use crate::model::id::{NodeId, OpId};
+use crate::model::key::Key;
+use crate::model::membership::Cluster;
+use crate::model::ring::Partition;
+use crate::model::time::Instant;
+use crate::model::version::{Dot, Siblings, Version};
+
+#[derive(Debug, Default)]
+pub(crate) struct Rescue {
+    /// The number of updates issued to the store when the pass started, and the first boot to rescue. If
+    /// either changes, a new pass is needed.
+    pass: Option<(u64, Option<u64>)>,
+    /// The parts of the store that remain to be scanned, in reverse order.
+    parts: Vec<Part>,
+    /// The next page of the current part starts after this key.
+    after: Option<Key>,
+    step: Step,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Part {
+    /// The records without hints.
+    Partition(Partition),
+    Hints(NodeId),
+}
+
+#[derive(Debug, Default)]
+enum Step {
+    #[default]
+    Idle,
+    Scanning,
+    /// Each record must be acknowledged by one receiver.
+    Sending {
+        unacknowledged: BTreeSet<OpId>,
+        next: Option<Key>,
+        expires_at: Instant,
+    },
+}
+
+impl Rescue {
+    /// Takes the next step, if one is due. Returns `true` once other nodes have all the writes. The store
+    /// must have no pending updates.
+    pub fn advance(&mut self, cx: &mut Cx, order: &RescueOrder) -> bool {
+        match &self.step {
+            Step::Scanning => return false,
+            Step::Sending { expires_at, .. } if cx.time() < *expires_at => return false,
+            Step::Sending { .. } | Step::Idle => cx.env.peer_requests.end_all(Requester::Rescue),
+        }
+        let pass = (cx.env.pending_storage.updates_issued(), order.first_boot);
+        if self.pass.replace(pass) != Some(pass) {
+            let partitions = (0..order.cluster.ring.partitions()).map(Partition).map(Part::Partition);
+            let hints = cx.env.hint_totals.totals().into_iter().map(|(home, _)| Part::Hints(home));
+            self.parts = partitions.chain(hints).collect();
+            self.after = None;
+        }
+        let after = self.after.clone();
+        let limit = cx.env.config.handoff_batch_max;
+        let scan = match self.parts.last().copied() {
+            Some(Part::Hints(home)) => StorageOp::ScanHints { home, after, limit },
+            Some(Part::Partition(partition)) if order.needs_partitions() => {
+                StorageOp::ScanPartition { partition, after, limit }
+            }
+            Some(Part::Partition(_)) | None => return true,
+        };
+        cx.storage(scan, Waiter::RescueScan);
+        self.step = Step::Scanning;
+        false
+    }
+
+    /// Sends the new writes in a page, and returns whether the next step is due. `order` is `None` if the
+    /// node has since decided to keep its data.
+    pub fn on_page(
+        &mut self,
+        cx: &mut Cx,
+        order: Option<&RescueOrder>,
+        result: Result<Page, StorageError>,
+    ) -> bool {
+        self.step = Step::Idle;
+        let Some(order) = order else { return false };
+        let Ok(Page { records, next }) = result else { return false };
+        let mut unacknowledged = BTreeSet::new();
+        let mut bytes = 0;
+        let owed = rescued_write::mark(&order.cluster, cx.me());
+        let first_boot = match self.parts.last() {
+            Some(Part::Hints(_)) => order.first_hinted_boot,
+            _ => order.first_boot,
+        };
+        for (key, siblings) in records {
+            // If the bucket has gained homes since the disk was copied, they may not have fetched its keys.
+            let is_single = |cluster: &Arc<Cluster>| cluster.n_val_of(&key) == Some(1);
+            let is_young = |version: &Version| {
+                version.dot.actor.node == cx.me()
+                    && order.written_since.is_some_and(|since| version.written_at >= since)
+            };
+            let needs_all_versions = siblings.versions().iter().any(is_young)
+                || (order.has_single_homes && [&order.cluster, &cx.env.cluster].into_iter().any(is_single));
+            let siblings = match first_boot {
+                _ if needs_all_versions => siblings,
+                Some(first) if order.imports.may_include(&key, first) => siblings,
+                Some(first) => new_versions(&siblings, |dot| {
+                    dot.actor.store == cx.env.boot.store
+                        && (first..=cx.env.boot.number).contains(&dot.actor.boot)
+                }),
+                None => continue,
+            };
+            if siblings.is_empty() {
+                continue;
+            }
+            bytes += siblings.value_bytes();
+            let op = cx.next_request(Requester::Rescue);
+            let fence = order.cluster.fence;
+            for to in order.receivers_of(&key) {
+                let key = key.clone();
+                let siblings = siblings.clone();
+                cx.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed, fence }));
+            }
+            unacknowledged.insert(op);
+        }
+        let expires_at = cx.time() + cx.env.config.request_timeout + transfer_time(bytes);
+        self.step = Step::Sending { unacknowledged, next, expires_at };
+        self.finish_page_if_done()
+    }
+
+    /// Returns whether the next step is due.
+    pub fn on_acknowledged(&mut self, cx: &mut Cx, op: OpId) -> bool {
+        cx.env.peer_requests.end(op);
+        let Step::Sending { unacknowledged, .. } = &mut self.step else { return false };
+        unacknowledged.remove(&op);
+        self.finish_page_if_done()
+    }
+
+    pub fn on_in_transit(&mut self, cx: &Cx) {
+        if let Step::Sending { expires_at, .. } = &mut self.step {
+            *expires_at = (*expires_at).max(cx.time() + cx.env.config.request_timeout);
+        }
+    }
+
+    fn finish_page_if_done(&mut self) -> bool {
+        let Step::Sending { unacknowledged, next, .. } = &mut self.step else { return false };
+        if !unacknowledged.is_empty() {
+            return false;
+        }
+        self.after = next.take();
+        if self.after.is_none() {
+            self.parts.pop();
+        }
+        self.step = Step::Idle;
+        true
+    }
+
+    /// Asserts that the last pass has seen all updates, and has nothing left to send.
+    pub fn assert_complete(&self, cx: &Cx) {
+        let storage = &cx.env.pending_storage;
+        let (updates, first_boot) = self.pass.expect("a node quarantines its writes without a rescue");
+        assert_eq!(updates, storage.updates_issued(), "a rescue has missed an update");
+        assert!(storage.busy_since().is_none(), "a rescue ends while the store is writing");
+        assert!(first_boot.is_none() || self.parts.is_empty(), "a rescue skips a part of the store");
+    }
+
+    pub fn awaits_reply(&self, op: OpId) -> bool {
+        matches!(&self.step, Step::Sending { unacknowledged, .. } if unacknowledged.contains(&op))
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        match &self.step {
+            Step::Idle => {}
+            Step::Scanning => {
+                assert!(
+                    node.may_await_store(|waiter| matches!(waiter, Waiter::RescueScan)),
+                    "a rescue waits for a scan that is not running"
+                );
+            }
+            Step::Sending { unacknowledged, .. } => {
+                assert!(!unacknowledged.is_empty(), "a finished page of a rescue is still open");
+            }
+        }
+    }
+}
+
+/// Returns the versions whose dots satisfy `is_new`. If another node has written on top of one,
+/// returns all versions, because a state must stay [closed](Siblings). That node has received the full state
+/// anyway.
+fn new_versions(siblings: &Siblings, is_new: impl Fn(&Dot) -> bool + Copy) -> Siblings {
+    let (new, others): (Vec<&Version>, Vec<&Version>) =
+        siblings.versions().iter().partition(|version| is_new(&version.dot));
+    if !new.is_empty() && others.iter().any(|version| version.past.entries().iter().any(is_new)) {
+        return siblings.clone();
+    }
+    Siblings::from_versions(new.into_iter().cloned().collect())
+}

@@ -1,0 +1,408 @@
+//! Data types: values whose concurrent versions merge automatically, so that clients never have to reconcile
+//! siblings.
+//!
+//! A [`DataType`] is a state-based CRDT, as described by Almeida, Shoker and Baquero ("Delta state replicated
+//! data types", 2018, section 7) and implemented in Riak's `riak_dt`. Every element carries the [`Dot`] under
+//! which it was written, and the value has a [`clock`](DataType::clock) of all dots that it has seen. If the
+//! clock contains a dot that no element carries, that element was removed. A merge can thus distinguish a
+//! replica that does *not yet* have an element from one that has *already removed* it. No decision depends on
+//! time.
+//!
+//! The dots are those of the versions. An operation is coordinated like any other write (see
+//! [`Record`](crate::compat::record::Record)): the coordinator's store merges the data types of all siblings,
+//! applies the operation under the new version's dot, and replaces the siblings with the result. The new
+//! state is then replicated, handed off, repaired and compared like any other. Concurrent operations on
+//! different nodes create siblings, which [`MergedValue`] merges when a client next reads or modifies the
+//! key.
+//!
+//! Unlike a version's causal history, the clock is never pruned. If it lost a dot, a removed element would
+//! look like a new one.
+
+pub(crate) mod counter;
+mod deferred;
+mod difference;
+mod dots;
+mod form;
+mod hll;
+mod large;
+#[cfg(test)]
+mod laws;
+mod map;
+mod merged_value;
+mod op;
+mod register;
+mod rewrite;
+mod set;
+mod size;
+#[cfg(test)]
+mod tests;
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use self::deferred::Arrivals;
+use self::dots::DotStore;
+use self::form::Form;
+use crate::model::encodings::attempt::Attempts;
+use crate::model::id::RequestId;
+use crate::model::limits::Limits;
+use crate::model::version::{Dot, VersionVector};
+
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::compat::former_names::{Deferred, Held, Recent, Removed};
+
+pub use self::counter::{Count, Counter, REQUESTS_MAX, RecentRequest};
+pub use self::deferred::{DeferredRemovals, Removal, RemovalTarget};
+pub use self::difference::Difference;
+pub use self::dots::DotSet;
+pub use self::form::SMALL_BYTES_MAX;
+pub use self::hll::{Hll, PRECISION_DEFAULT, PRECISION_MAX, PRECISION_MIN};
+pub use self::map::{Entry, Field, FieldKind, FieldValue, Map};
+pub use self::merged_value::MergedValue;
+pub use self::op::{FieldOp, FlagOp, Kind, MapOp, Mutation, Op, Refusal, SetOp};
+pub use self::register::{Flag, Register};
+pub use self::set::Set;
+
+/// The maximum nesting depth of maps. The outermost map counts as one level.
+pub const DEPTH_MAX: usize = 16;
+
+/// The maximum number of [deferred removes](DeferredRemovals) in one value.
+pub const DEFERRED_MAX: usize = 1_024;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct DataType {
+    clock: VersionVector,
+    state: Form,
+    deferred: DeferredRemovals,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum State {
+    Counter(Counter),
+    Set(Set),
+    Map(Map),
+    Hll(Hll),
+    /// A grow-only set.
+    GSet(BTreeSet<Bytes>),
+}
+
+/// A mutation, with everything needed to apply it.
+#[derive(Clone, Copy)]
+pub(crate) struct Edit<'a> {
+    pub mutation: &'a Mutation,
+    pub dot: Dot,
+    pub request: RequestId,
+    /// The attempt entries of the numbered retries that the key remembers.
+    pub retries: Attempts<'a>,
+    pub limits: &'a Limits,
+}
+
+struct OpRun<'a> {
+    edit: &'a Edit<'a>,
+    /// The client's context, if it sent one.
+    seen: Option<&'a VersionVector>,
+    /// The path of fields from the outermost map to the value being modified.
+    path: Vec<Field>,
+    /// The removes in this operation. They must be deferred if this replica lacks dots of the context.
+    deferred: Vec<Removal>,
+}
+
+impl DataType {
+    pub fn new(kind: Kind) -> Self {
+        let state = match kind {
+            Kind::Counter => State::Counter(Counter::default()),
+            Kind::Set => State::Set(Set::default()),
+            Kind::Map => State::Map(Map::default()),
+            Kind::Hll => State::Hll(Hll::new(PRECISION_MAX)),
+            Kind::GSet => State::GSet(BTreeSet::new()),
+        };
+        Self { clock: VersionVector::EMPTY, state: Form::Small(state), deferred: DeferredRemovals::default() }
+    }
+
+    /// Reassembles a value decoded from a peer or from disk.
+    pub fn from_parts(clock: VersionVector, state: State, deferred: DeferredRemovals) -> Self {
+        Self { clock, state: Form::of(state), deferred }
+    }
+
+    /// Returns all dots that this value has seen, including those of removed elements.
+    pub fn clock(&self) -> &VersionVector {
+        &self.clock
+    }
+
+    /// Returns the state. A [large](Self::is_large) value materializes and caches it on the first call, which
+    /// doubles its memory use.
+    pub fn state(&self) -> &State {
+        match &self.state {
+            Form::Small(state) => state,
+            Form::Large(large) => large.state(),
+        }
+    }
+
+    /// Like [`state`](Self::state), but does not cache the state of a large value.
+    pub fn to_state(&self) -> Cow<'_, State> {
+        self.state.to_state()
+    }
+
+    /// Iterates over the elements of a set in order, with their dots, without copying. Empty for other kinds.
+    pub fn elements(&self) -> impl Iterator<Item = (&[u8], &[Dot])> {
+        let elements: Box<dyn Iterator<Item = _>> = match &self.state {
+            Form::Large(large) => Box::new(large.elements()),
+            Form::Small(State::Set(set)) => {
+                Box::new(set.0.iter().map(|(element, dots)| (&element[..], dots.dots())))
+            }
+            Form::Small(State::GSet(set)) => Box::new(set.iter().map(|element| (&element[..], &[][..]))),
+            Form::Small(_) => Box::new(core::iter::empty()),
+        };
+        elements
+    }
+
+    /// Returns whether this is a set or map larger than [`SMALL_BYTES_MAX`]. Copies of such a value share
+    /// their common content, so the cost of changes, merges and comparisons is proportional to what differs.
+    pub fn is_large(&self) -> bool {
+        matches!(self.state, Form::Large(_))
+    }
+
+    /// Returns the removes that are waiting for missing dots.
+    pub fn deferred(&self) -> &DeferredRemovals {
+        &self.deferred
+    }
+
+    pub fn kind(&self) -> Kind {
+        self.state.kind()
+    }
+
+    /// Merges two values of the same kind. The operation is commutative, associative and idempotent. If the
+    /// kinds differ, returns this value unchanged.
+    #[must_use]
+    pub fn merge(&self, other: &Self) -> Self {
+        if self.kind() != other.kind() {
+            return self.clone();
+        }
+        let state = self.state.merge(&self.clock, &other.state, &other.clock);
+        let mut clock = self.clock.clone();
+        clock.join(&other.clock);
+        let mut merged = Self { clock, state, deferred: self.deferred.clone() };
+        merged.deferred.join(&other.deferred);
+        merged.apply_deferred();
+        merged
+    }
+
+    /// Removes everything written by the versions in `seen`, like a delete with that context. Grow-only
+    /// values keep their content.
+    pub(crate) fn delete(&mut self, seen: &VersionVector) {
+        let seen = &seen.with_generations_of(&self.clock);
+        self.state.change(|selection| selection.add_written_by(seen), |state| state.remove_dots(seen));
+    }
+
+    /// Applies the deletes among this value's siblings, and drops the deferred removes that were waiting for
+    /// those siblings.
+    fn apply_siblings(&mut self, arrivals: &Arrivals<'_>) {
+        self.delete(arrivals.deleted);
+        self.deferred.remove_arrived(&self.clock, arrivals);
+    }
+
+    pub fn apply(&mut self, mutation: &Mutation, dot: Dot, request: RequestId) -> Result<(), Refusal> {
+        let none = &VersionVector::EMPTY;
+        let edit = Edit { mutation, dot, request, retries: Attempts::default(), limits: &Limits::DEFAULT };
+        self.edit(&edit, &Arrivals { deleted: none, staying: &[], replaced: none })
+    }
+
+    fn edit(&mut self, edit: &Edit<'_>, arrivals: &Arrivals<'_>) -> Result<(), Refusal> {
+        let op = &edit.mutation.op;
+        if op.depth() > DEPTH_MAX {
+            return Err(Refusal::TooDeep { max: DEPTH_MAX });
+        }
+        let seen = edit.mutation.context.as_ref().map(|context| &context.0);
+        // The context of an expired value lists no generations, but a merge may have renewed their content.
+        let removable = seen.map(|seen| seen.with_generations_of(&self.clock));
+        let mut run = OpRun { edit, seen: removable.as_ref(), path: Vec::new(), deferred: Vec::new() };
+        self.state.change(|selection| selection.add_op(op), |state| run.change(state, op))?;
+
+        let max = edit.limits.deferred_max;
+        self.deferred.remove_arrived(&self.clock, arrivals);
+        if let Some(seen) = seen.filter(|_| !run.deferred.is_empty())
+            && let Some(awaited) = arrivals.awaited(seen, &self.clock)
+        {
+            let before = self.deferred.len();
+            run.deferred.into_iter().for_each(|removal| self.deferred.add(&awaited, removal));
+            // A merge can exceed the limit, which is no reason to reject an operation that defers no
+            // additional remove.
+            if self.deferred.len() > before.max(max) {
+                return Err(Refusal::TooManyDeferred { max });
+            }
+        }
+        self.clock.insert(edit.dot);
+        Ok(())
+    }
+
+    /// Applies the deferred removes to newly arrived elements, and drops those that are complete.
+    fn apply_deferred(&mut self) {
+        if self.deferred.is_empty() {
+            return;
+        }
+        let removals = || self.deferred.removals();
+        self.state.change(
+            |selection| removals().for_each(|(_, removal)| selection.add_removal(removal)),
+            |state| removals().for_each(|(seen, removal)| state.remove_known(removal, &seen)),
+        );
+        self.deferred.remove_completed(&self.clock);
+    }
+
+    /// Returns the size of the content in bytes: elements, field names, assigned values and counts.
+    pub fn value_bytes(&self) -> u64 {
+        match &self.state {
+            Form::Large(large) => large.totals().value_bytes,
+            Form::Small(State::Counter(counter)) => counter.value_bytes(),
+            Form::Small(State::Set(set)) => set.elements().map(|element| element.len() as u64).sum(),
+            Form::Small(State::Map(map)) => map.value_bytes(),
+            Form::Small(State::Hll(hll)) => hll.registers().len() as u64,
+            Form::Small(State::GSet(set)) => set.iter().map(|element| element.len() as u64).sum(),
+        }
+    }
+
+    /// Returns a copy with `convert` applied to every element and register value, but not to field names.
+    #[must_use]
+    pub fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
+        let state = match &*self.to_state() {
+            State::Set(set) => State::Set(set.with_values(convert)),
+            State::Map(map) => State::Map(map.with_values(convert)),
+            State::GSet(set) => State::GSet(set.iter().map(convert).collect()),
+            state @ (State::Counter(_) | State::Hll(_)) => state.clone(),
+        };
+        Self::from_parts(self.clock.clone(), state, self.deferred.with_values(convert))
+    }
+}
+
+impl State {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Counter(_) => Kind::Counter,
+            Self::Set(_) => Kind::Set,
+            Self::Map(_) => Kind::Map,
+            Self::Hll(_) => Kind::Hll,
+            Self::GSet(_) => Kind::GSet,
+        }
+    }
+
+    fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
+        match (self, other) {
+            (Self::Counter(a), Self::Counter(b)) => Self::Counter(a.merge(clock, b, other_clock)),
+            (Self::Set(a), Self::Set(b)) => Self::Set(a.merge(clock, b, other_clock)),
+            (Self::Map(a), Self::Map(b)) => Self::Map(a.merge(clock, b, other_clock)),
+            (Self::Hll(a), Self::Hll(b)) => Self::Hll(a.merge(b)),
+            (Self::GSet(a), Self::GSet(b)) => Self::GSet(a.union(b).cloned().collect()),
+            _ => self.clone(),
+        }
+    }
+
+    fn remove_dots(&mut self, seen: &VersionVector) {
+        match self {
+            Self::Counter(counter) => counter.remove_dots(seen),
+            Self::Set(set) => set.remove_dots(seen),
+            Self::Map(map) => map.remove_dots(seen),
+            Self::Hll(_) | Self::GSet(_) => {}
+        }
+    }
+
+    fn remove_known(&mut self, Removal { path, removed }: &Removal, seen: &VersionVector) {
+        match (self, removed) {
+            (Self::Set(set), RemovalTarget::Element(element)) => set.remove_known(element, seen),
+            (Self::Map(map), removed) => map.remove_known(path, removed, seen),
+            _ => {}
+        }
+    }
+}
+
+impl OpRun<'_> {
+    fn change(&mut self, state: &mut State, op: &Op) -> Result<(), Refusal> {
+        match (state, op) {
+            (State::Counter(counter), Op::Counter(amount)) => {
+                counter.increment(self.edit, *amount);
+            }
+            (State::Set(set), Op::Set(op)) => self.change_set(set, op)?,
+            (State::Map(map), Op::Map(op)) => self.change_map(map, op)?,
+            (State::Hll(hll), Op::Hll { precision, adds }) => {
+                *hll = hll.reduced(*precision);
+                adds.iter().for_each(|element| hll.add(element));
+            }
+            (State::GSet(set), Op::GSet(adds)) => set.extend(adds.iter().cloned()),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn change_set(&mut self, set: &mut Set, op: &SetOp) -> Result<(), Refusal> {
+        op.adds.iter().for_each(|element| set.add(self.edit.dot, element.clone()));
+        for element in &op.removes {
+            match self.seen {
+                None => set.remove(element)?,
+                Some(seen) => {
+                    set.remove_known(element, seen);
+                    self.defer(RemovalTarget::Element(element.clone()));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn change_map(&mut self, map: &mut Map, op: &MapOp) -> Result<(), Refusal> {
+        for field in &op.removes {
+            match self.seen {
+                None => map.remove(field)?,
+                Some(seen) => {
+                    map.remove_known(core::slice::from_ref(field), &RemovalTarget::Field, seen);
+                    self.path.push(field.clone());
+                    self.defer(RemovalTarget::Field);
+                    self.path.pop();
+                }
+            }
+        }
+        for (name, op) in &op.updates {
+            let field = Field { name: name.clone(), kind: op.kind() };
+            let value = map.touch(self.edit.dot, field.clone());
+            self.path.push(field);
+            self.change_field(value, op)?;
+            self.path.pop();
+        }
+        Ok(())
+    }
+
+    fn change_field(&mut self, value: &mut FieldValue, op: &FieldOp) -> Result<(), Refusal> {
+        match (value, op) {
+            (FieldValue::Counter(counter), FieldOp::Counter(amount)) => {
+                counter.increment(self.edit, *amount);
+            }
+            (FieldValue::Register(register), FieldOp::Register(value)) => {
+                register.assign(self.edit.dot, value.clone());
+                // The client may have read values that have not arrived here yet. They must not win when they
+                // do.
+                self.defer(RemovalTarget::Field);
+            }
+            (FieldValue::Map(map), FieldOp::Map(op)) => self.change_map(map, op)?,
+            (FieldValue::Set(set), FieldOp::Set(op)) => self.change_set(set, op)?,
+            (FieldValue::Flag(flag), FieldOp::Flag(op)) => self.change_flag(flag, *op),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn change_flag(&mut self, flag: &mut Flag, op: FlagOp) {
+        match (op, self.seen) {
+            (FlagOp::Enable, _) => flag.0.replace(self.edit.dot),
+            (FlagOp::Disable, None) => *flag = Flag::default(),
+            (FlagOp::Disable, Some(seen)) => {
+                flag.remove_dots(seen);
+                self.defer(RemovalTarget::Flag);
+            }
+        }
+    }
+
+    fn defer(&mut self, removed: RemovalTarget) {
+        self.deferred.push(Removal { path: self.path.clone(), removed });
+    }
+}

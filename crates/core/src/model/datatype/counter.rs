@@ -1,0 +1,276 @@
+//! A PN-counter. For each actor it holds the sum of all increments, the sum of all decrements, and the dot of
+//! the latest change, which a map needs in order to remove the counter.
+//!
+//! Only the actor itself changes its [`Count`], and always under a new dot, so the later of two copies of a
+//! count is the correct one.
+//!
+//! An increment must count only once, however often it is retried, and a client retries at another node if a
+//! coordinator does not respond. Each count therefore remembers its latest requests, and a request that any
+//! count remembers is not counted again. An [anonymous](RequestId::anonymous) request has no retries, and is
+//! not remembered.
+//!
+//! Two coordinators can count the same request before either learns of the other's change. Both counts then
+//! remember the request. [`Counter::value`] includes it only for the lowest actor, and every other actor
+//! subtracts it from its own count on its next change.
+//!
+//! This memory is bounded: a node's counts together remember its latest [`REQUESTS_MAX`] requests. Beyond
+//! that, they keep the requests that another actor still has to subtract, and the numbered retries that the
+//! key remembers. While the node is out of contact with a member, they forget nothing until they hold
+//! [`KEPT_REQUESTS_MAX`].
+//!
+//! A restarted node may continue as a new actor, and then never changes the old actor's count again. It may,
+//! however, forget that count's requests without a new dot, because they only serve to detect retries. If two
+//! copies of the same count differ, a merge forgets whatever either has forgotten.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Edit;
+use super::dots::DotStore;
+use crate::model::id::RequestId;
+use crate::model::limits::KeptIds;
+use crate::model::version::{Actor, Dot, VersionVector};
+
+/// The number of requests that a node's counts remember between them, at ten bytes each.
+pub const REQUESTS_MAX: usize = 256;
+
+/// The number of requests that a count can keep while its node is out of contact with a member.
+pub const KEPT_REQUESTS_MAX: usize = 4_096;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Counter(pub BTreeMap<Actor, Count>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Count {
+    /// The counter of the latest change's dot. The dot's actor is this count's key.
+    pub counter: u64,
+    pub increments: u128,
+    pub decrements: u128,
+    /// The latest requests, oldest first. There are usually at most [`REQUESTS_MAX`].
+    pub recent: Vec<RecentRequest>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct RecentRequest {
+    /// The xxh3-64 hash of the request ID's 16 little-endian bytes. The hash function must never change.
+    pub request: u64,
+    /// Set to 0 once the actor has subtracted the request because another actor counted it too.
+    pub amount: i64,
+}
+
+fn request_hash(request: RequestId) -> u64 {
+    xxh3_64(&request.0.to_le_bytes())
+}
+
+impl Counter {
+    /// Returns the value, counting each request once even if several actors have counted it.
+    pub fn value(&self) -> i128 {
+        let mut value = self.0.values().fold(0i128, |sum, count| {
+            sum.saturating_add_unsigned(count.increments).saturating_sub_unsigned(count.decrements)
+        });
+        let requests = self.duplicates(|_| true);
+        for pair in requests.windows(2) {
+            let [(request, ..), (again, _, amount)] = pair else { continue };
+            if request == again {
+                value -= i128::from(*amount);
+            }
+        }
+        value
+    }
+
+    pub(super) fn value_bytes(&self) -> u64 {
+        self.0.values().map(|count| 16 + 10 * count.recent.len() as u64).sum()
+    }
+
+    /// Adds `amount` under the dot of `edit`, unless some count remembers its request. If the actor's count
+    /// already has that dot, the same operation lists this counter more than once, and the amount is added as
+    /// well.
+    pub(super) fn increment(&mut self, edit: &Edit<'_>, amount: i64) {
+        let dot = edit.dot;
+        let request = request_hash(edit.request);
+        let actor = dot.actor;
+        if let Some(own) = self.0.get_mut(&actor).filter(|own| own.counter == dot.counter) {
+            own.add_to_latest(request, amount);
+            return;
+        }
+        if self.0.values().flat_map(|count| &count.recent).any(|recent| recent.request == request) {
+            return;
+        }
+        let others = self.duplicates(|other| other != actor);
+        let own = self.0.entry(actor).or_default();
+        own.undo_duplicates(actor, &others);
+        own.add(amount);
+        if !edit.request.is_anonymous() || edit.limits.kept_names == Some(KeptIds::Anonymous) {
+            own.recent.push(RecentRequest { request, amount });
+        }
+        own.forget(edit.limits.names_max, edit, |request| is_open(&others, actor, request));
+        own.counter = dot.counter;
+        self.forget_requests_of_earlier_actors(edit);
+    }
+
+    /// Collapses all counts into one. It remembers the latest requests of each, because a home may still
+    /// continue an old count.
+    pub(super) fn rewrite(&mut self, dot: Dot) {
+        let value = self.value();
+        let share = REQUESTS_MAX / self.0.len().max(1);
+        let mut seen = BTreeSet::new();
+        let latest = self.0.values().flat_map(|count| count.recent.iter().rev().take(share));
+        let recent =
+            latest.copied().filter(|entry| entry.amount != 0 && seen.insert(entry.request)).collect();
+        let increments = value.max(0).unsigned_abs();
+        let decrements = value.min(0).unsigned_abs();
+        self.0 = [(dot.actor, Count { counter: dot.counter, increments, decrements, recent })].into();
+    }
+
+    /// Limits the requests that all actors of the editing node remember between them. The node's other actors
+    /// make no more changes, because it has moved on to the actor of `edit`.
+    fn forget_requests_of_earlier_actors(&mut self, edit: &Edit<'_>) {
+        let actor = edit.dot.actor;
+        let max = edit.limits.names_max;
+        let is_earlier = |other: &Actor| other.node == actor.node && *other != actor;
+        let own = self.0.get(&actor).map_or(0, |count| count.recent.len());
+        let earlier = self.0.iter().filter(|(other, _)| is_earlier(other));
+        if own + earlier.map(|(_, count)| count.recent.len()).sum::<usize>() <= max {
+            return;
+        }
+        let all = self.duplicates(|_| true);
+        let mut remaining = max.saturating_sub(own);
+        for (&earlier, count) in self.0.iter_mut().rev().filter(|(other, _)| is_earlier(other)) {
+            count.forget(remaining, edit, |request| is_open(&all, earlier, request));
+            remaining = remaining.saturating_sub(count.recent.len());
+        }
+    }
+
+    /// Returns the selected actors' entries for the requests that are remembered more than once, and a few
+    /// others, sorted by request and then by actor.
+    fn duplicates(&self, is_selected: impl Fn(Actor) -> bool) -> Vec<CountedRequest> {
+        // Duplicates are rare, and counting hashes in a table is much cheaper than sorting them all.
+        let total: usize = self.0.values().map(|count| count.recent.len()).sum();
+        let mask = (16 * total).next_power_of_two() - 1;
+        let mut hits = alloc::vec![0_u8; mask + 1];
+        for recent in self.0.values().flat_map(|count| &count.recent) {
+            let slot = &mut hits[recent.request as usize & mask];
+            *slot = slot.saturating_add(1);
+        }
+        let mut found = Vec::new();
+        for (&actor, count) in self.0.iter().filter(|(actor, _)| is_selected(**actor)) {
+            let repeated = count.recent.iter().filter(|recent| hits[recent.request as usize & mask] > 1);
+            found.extend(repeated.map(|recent| (recent.request, actor, recent.amount)));
+        }
+        found.sort_unstable();
+        found
+    }
+}
+
+/// The hash of a request, the actor that counted it, and the amount.
+type CountedRequest = (u64, Actor, i64);
+
+/// Returns the entries for `request`, lowest actor first.
+fn entries_of(requests: &[CountedRequest], request: u64) -> &[CountedRequest] {
+    let from = requests.partition_point(|(other, ..)| *other < request);
+    let to = requests.partition_point(|(other, ..)| *other <= request);
+    &requests[from..to]
+}
+
+/// Returns whether an actor other than `actor` has also counted `request` and not yet subtracted it.
+fn is_open(requests: &[CountedRequest], actor: Actor, request: u64) -> bool {
+    entries_of(requests, request).iter().any(|(_, other, amount)| *other != actor && *amount != 0)
+}
+
+impl Count {
+    fn add(&mut self, amount: i64) {
+        let size = u128::from(amount.unsigned_abs());
+        let sum = if amount < 0 { &mut self.decrements } else { &mut self.increments };
+        *sum = sum.saturating_add(size);
+    }
+
+    /// Adds an amount to the latest request. If the request's total overflows 64 bits, the saturated value is
+    /// what is remembered, and what may later be subtracted.
+    fn add_to_latest(&mut self, request: u64, amount: i64) {
+        self.add(amount);
+        if let Some(latest) = self.recent.last_mut().filter(|latest| latest.request == request) {
+            latest.amount = latest.amount.saturating_add(amount);
+        }
+    }
+
+    /// Subtracts the requests that a lower actor has also counted.
+    fn undo_duplicates(&mut self, actor: Actor, others: &[CountedRequest]) {
+        for recent in &mut self.recent {
+            let is_theirs =
+                entries_of(others, recent.request).first().is_some_and(|(_, first, _)| *first < actor);
+            if is_theirs {
+                let size = u128::from(recent.amount.unsigned_abs());
+                let sum = if recent.amount < 0 { &mut self.decrements } else { &mut self.increments };
+                *sum = sum.saturating_sub(size);
+                recent.amount = 0;
+            }
+        }
+    }
+
+    /// Forgets all but the latest `max` requests. Keeps those whose first attempt may be on an unreachable
+    /// node, and those that are open, meaning that one of two actors still has to subtract them.
+    fn forget(&mut self, max: usize, edit: &Edit<'_>, is_open: impl Fn(u64) -> bool) {
+        let old = |count: &Self| count.recent.len().saturating_sub(max);
+        // Older releases cannot read longer counts, and none arise while such nodes are members.
+        let is_long = self.recent.len() > 2 * REQUESTS_MAX + 1;
+        let room = match edit.limits.kept_names {
+            // What an earlier phase of the outage has kept stays.
+            Some(KeptIds::UpTo(kept)) => {
+                let is_added =
+                    self.recent.last().is_some_and(|last| last.request == request_hash(edit.request));
+                kept.max(self.recent.len() - usize::from(is_added))
+            }
+            _ if is_long => KEPT_REQUESTS_MAX,
+            _ => 2 * REQUESTS_MAX,
+        };
+        if !matches!(edit.limits.kept_names, Some(KeptIds::UpTo(_))) {
+            let is_retry = |request| edit.retries.iter().any(|attempt| attempt.request.0 == request);
+            let may_go = |recent: &mut RecentRequest| !is_open(recent.request) && !is_retry(recent.request);
+            self.recent.extract_if(..old(self), may_go).for_each(drop);
+        }
+        // The oldest requests matter most, because a node stops counting once it notices that it is cut off.
+        let excess = self.recent.len().saturating_sub(room);
+        let end = old(self);
+        self.recent.drain(end - excess..end);
+    }
+
+    /// Returns this count without the requests that another copy of it has forgotten.
+    fn merge(&self, other: &Self) -> Self {
+        if self.recent == other.recent {
+            return self.clone();
+        }
+        let remembered: BTreeSet<u64> = other.recent.iter().map(|recent| recent.request).collect();
+        let recent = self.recent.iter().filter(|recent| remembered.contains(&recent.request));
+        Self { recent: recent.copied().collect(), ..self.clone() }
+    }
+}
+
+impl DotStore for Counter {
+    fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
+        let mut merged = BTreeMap::new();
+        let mut keep = |counts: &Self, others: &Self, seen: &VersionVector| {
+            for (&actor, count) in &counts.0 {
+                let dot = Dot { actor, counter: count.counter };
+                let copy = others.0.get(&actor).filter(|other| other.counter == count.counter);
+                if copy.is_some() || !seen.contains(dot) {
+                    merged
+                        .entry(actor)
+                        .or_insert_with(|| copy.map_or_else(|| count.clone(), |copy| count.merge(copy)));
+                }
+            }
+        };
+        keep(self, other, other_clock);
+        keep(other, self, clock);
+        Self(merged)
+    }
+
+    fn remove_dots(&mut self, seen: &VersionVector) {
+        self.0.retain(|&actor, count| !seen.contains(Dot { actor, counter: count.counter }));
+    }
+
+    fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}

@@ -1,0 +1,115 @@
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::map::Field;
+use crate::model::version::{Dot, VersionVector};
+
+/// Removes whose clients had seen dots that this replica lacks, grouped by the missing dots. An element that
+/// arrives with one of those dots is removed on arrival. Once all missing dots have arrived, the remove is
+/// complete and is dropped.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct DeferredRemovals(pub BTreeMap<Vec<Dot>, BTreeSet<Removal>>);
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Removal {
+    /// The path of fields from the outermost map to the target. Empty for a top-level set.
+    pub path: Vec<Field>,
+    pub removed: RemovalTarget,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum RemovalTarget {
+    /// The last field of the path.
+    Field,
+    /// An element of the set at the end of the path.
+    Element(Bytes),
+    /// The enabled state of the flag at the end of the path.
+    Flag,
+}
+
+/// The versions that have reached a record, in addition to those in its value's clock.
+pub(super) struct Arrivals<'a> {
+    /// Versions that were deleted, or replaced by plain values.
+    pub deleted: &'a VersionVector,
+    /// Siblings of the value that have contributed nothing to it.
+    pub staying: &'a [Dot],
+    /// Versions that were merged into the value, or have expired.
+    pub replaced: &'a VersionVector,
+}
+
+impl Arrivals<'_> {
+    /// Returns the dots for which a remove with the context `seen` must wait, if there are any.
+    pub fn awaited(&self, seen: &VersionVector, clock: &VersionVector) -> Option<Vec<Dot>> {
+        let seen = seen.actor_entries();
+        let open: Vec<Dot> = seen.iter().copied().filter(|&dot| !self.is_settled(dot, clock)).collect();
+        // Otherwise the client may have read content that has expired here, and that another home has
+        // renewed.
+        let has_read_this_value =
+            || seen.iter().any(|&dot| clock.counter(dot.actor) > 0 && !self.deleted.contains_version_of(dot));
+        let is_done = open.is_empty() || (self.have_arrived(&open, clock) && has_read_this_value());
+        (!is_done).then_some(open)
+    }
+
+    /// Returns whether no more content can arrive under `dot`.
+    fn is_settled(&self, dot: Dot, clock: &VersionVector) -> bool {
+        let is_sibling = |sibling: &Dot| sibling.actor == dot.actor && sibling.counter >= dot.counter;
+        clock.contains(dot) || self.deleted.contains_version_of(dot) || self.staying.iter().any(is_sibling)
+    }
+
+    fn have_arrived(&self, dots: &[Dot], clock: &VersionVector) -> bool {
+        dots.iter().all(|&dot| self.is_settled(dot, clock) || self.replaced.contains_version_of(dot))
+    }
+}
+
+impl DeferredRemovals {
+    pub fn len(&self) -> usize {
+        self.0.values().map(BTreeSet::len).sum()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
+        let removal = |removal: &Removal| match &removal.removed {
+            RemovalTarget::Element(element) => {
+                Removal { removed: RemovalTarget::Element(convert(element)), ..removal.clone() }
+            }
+            RemovalTarget::Field | RemovalTarget::Flag => removal.clone(),
+        };
+        let waiting = self.0.iter().map(|(dots, all)| (dots.clone(), all.iter().map(removal).collect()));
+        Self(waiting.collect())
+    }
+
+    pub(super) fn add(&mut self, missing: &[Dot], removal: Removal) {
+        self.0.entry(missing.to_vec()).or_default().insert(removal);
+    }
+
+    /// Drops the removes whose dots have all arrived. Those that are waiting only for a renewal of expired
+    /// content stay, because they were acknowledged.
+    pub(super) fn remove_arrived(&mut self, clock: &VersionVector, arrivals: &Arrivals<'_>) {
+        self.0.retain(|dots, _| {
+            let may_go = dots.iter().any(|&dot| arrivals.is_settled(dot, clock));
+            !(may_go && arrivals.have_arrived(dots, clock))
+        });
+    }
+
+    pub(super) fn join(&mut self, other: &Self) {
+        for (dots, removals) in &other.0 {
+            self.0.entry(dots.clone()).or_default().extend(removals.iter().cloned());
+        }
+    }
+
+    pub(super) fn removals(&self) -> impl Iterator<Item = (VersionVector, &Removal)> {
+        self.0.iter().flat_map(|(dots, removals)| {
+            let dots: VersionVector = dots.iter().copied().collect();
+            removals.iter().map(move |removal| (dots.clone(), removal))
+        })
+    }
+
+    pub(super) fn remove_completed(&mut self, clock: &VersionVector) {
+        self.0.retain(|dots, _| !dots.iter().all(|&dot| clock.contains(dot)));
+    }
+}

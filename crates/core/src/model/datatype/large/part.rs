@@ -1,0 +1,229 @@
+//! Splitting a state into its elements and fields, and reassembling it.
+//!
+//! Peers and journals hold the digests of these parts, so the bytes that are hashed must never change.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::hash::Hash;
+use core::iter::{self, Peekable};
+
+use bytes::Bytes;
+use smallvec::SmallVec;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+
+use crate::model::canonical::CanonicalBytes;
+use crate::model::datatype::size::{of_content, of_field};
+use crate::model::datatype::{DotSet, Entry, Field, FieldValue, Kind, Map, Register, Set, State};
+use crate::model::version::Dot;
+
+/// The memory overhead of a part, including its share of the tree.
+const PART_MEMORY_BYTES: u64 = 136;
+/// A field takes at most about this many times its size in memory.
+const FIELD_MEMORY_FACTOR: u64 = 4;
+
+/// The position of an element or a field. A field sorts immediately before everything that it contains.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Place {
+    /// The path from the outermost map to the field itself, or to the element's set.
+    pub path: Arc<[Field]>,
+    pub element: Option<SmallVec<[u8; 24]>>,
+}
+
+#[derive(Debug, Hash)]
+enum Content {
+    /// The element's dots. Empty in a grow-only set.
+    Element(SmallVec<[Dot; 1]>),
+    /// A nested set or map is stored empty here, because its content is in separate parts.
+    Field(Box<Entry>),
+}
+
+/// One element or field. It owns its bytes, because a slice would keep an entire network buffer alive.
+#[derive(Debug)]
+pub struct Part {
+    pub place: Place,
+    content: Content,
+    pub digest: u128,
+    /// The part starts a new tree node at every height up to this one. One part in 16 reaches the next level.
+    pub level: u8,
+}
+
+/// Sizes summed over a set of parts.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Totals {
+    pub value_bytes: u64,
+    pub size_bytes: u64,
+    pub memory_bytes: u64,
+}
+
+impl Totals {
+    pub fn plus(self, other: Self) -> Self {
+        Self {
+            value_bytes: self.value_bytes + other.value_bytes,
+            size_bytes: self.size_bytes + other.size_bytes,
+            memory_bytes: self.memory_bytes + other.memory_bytes,
+        }
+    }
+}
+
+impl Place {
+    pub fn field(path: &[Field]) -> Self {
+        Self { path: path.into(), element: None }
+    }
+
+    pub fn element(path: &Arc<[Field]>, element: &[u8]) -> Self {
+        Self { path: Arc::clone(path), element: Some(SmallVec::from_slice(element)) }
+    }
+}
+
+impl Part {
+    pub fn totals(&self) -> Totals {
+        let (value_bytes, size_bytes, content_bytes) = match (&self.content, self.place.path.last()) {
+            (Content::Field(entry), Some(field)) => {
+                let size_bytes = of_field(field, entry);
+                let names: usize =
+                    self.place.path.iter().map(|outer| size_of::<Field>() + outer.name.len()).sum();
+                let value_bytes = field.name.len() as u64 + entry.value.value_bytes();
+                (value_bytes, size_bytes, FIELD_MEMORY_FACTOR * size_bytes + names as u64)
+            }
+            _ => {
+                let element = self.place.element.as_deref().unwrap_or_default();
+                (element.len() as u64, of_content(element), element.len() as u64)
+            }
+        };
+        let mut memory_bytes = PART_MEMORY_BYTES + content_bytes;
+        self.visit_dots(|_| memory_bytes += size_of::<Dot>() as u64);
+        Totals { value_bytes, size_bytes, memory_bytes }
+    }
+
+    pub fn visit_dots(&self, mut visit: impl FnMut(Dot)) {
+        let dots = match &self.content {
+            Content::Element(dots) => &dots[..],
+            Content::Field(entry) => {
+                match &entry.value {
+                    FieldValue::Counter(counter) => {
+                        counter
+                            .0
+                            .iter()
+                            .for_each(|(&actor, count)| visit(Dot { actor, counter: count.counter }));
+                    }
+                    FieldValue::Register(register) => register.0.keys().copied().for_each(&mut visit),
+                    FieldValue::Flag(flag) => flag.0.dots().iter().copied().for_each(&mut visit),
+                    FieldValue::Map(_) | FieldValue::Set(_) => {}
+                }
+                entry.presence.dots()
+            }
+        };
+        dots.iter().copied().for_each(visit);
+    }
+
+    /// Returns the element with its dots, or `None` if this is a field.
+    pub fn element(&self) -> Option<(&[u8], &[Dot])> {
+        let Content::Element(dots) = &self.content else { return None };
+        Some((self.place.element.as_deref()?, dots))
+    }
+
+    /// Returns the part of a field that has no dots of its own, and exists only for what it contains.
+    pub fn container(place: &Place) -> Option<Arc<Self>> {
+        let entry = Entry { presence: DotSet::default(), value: place.path.last()?.kind.empty() };
+        let mut splitter = Splitter::default();
+        splitter.add(place.clone(), Content::Field(Box::new(entry)));
+        splitter.parts.pop()
+    }
+}
+
+/// Returns the parts of `state` in the order of their places.
+pub fn split(state: &State) -> Vec<Arc<Part>> {
+    let mut splitter = Splitter::default();
+    let root: Arc<[Field]> = Arc::new([]);
+    match state {
+        State::Set(set) => splitter.add_set(&root, set),
+        State::Map(map) => splitter.add_map(&root, map),
+        State::GSet(set) => {
+            for element in set {
+                splitter.add(Place::element(&root, element), Content::Element(SmallVec::new()));
+            }
+        }
+        State::Counter(_) | State::Hll(_) => {}
+    }
+    splitter.parts
+}
+
+#[derive(Default)]
+struct Splitter {
+    parts: Vec<Arc<Part>>,
+    bytes: CanonicalBytes,
+}
+
+impl Splitter {
+    fn add(&mut self, place: Place, content: Content) {
+        self.bytes.clear();
+        place.hash(&mut self.bytes);
+        let level = (xxh3_64(self.bytes.as_slice()).trailing_zeros() / 4) as u8;
+        content.hash(&mut self.bytes);
+        self.parts.push(Arc::new(Part { place, content, digest: xxh3_128(self.bytes.as_slice()), level }));
+    }
+
+    fn add_set(&mut self, path: &Arc<[Field]>, set: &Set) {
+        for (element, dots) in &set.0 {
+            self.add(Place::element(path, element), Content::Element(SmallVec::from_slice(dots.dots())));
+        }
+    }
+
+    fn add_map(&mut self, outer: &[Field], map: &Map) {
+        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        for (field, entry) in &map.0 {
+            let own = Field { name: copy(&field.name), kind: field.kind };
+            let path: Arc<[Field]> = outer.iter().cloned().chain([own]).collect();
+            let value = match &entry.value {
+                FieldValue::Map(_) | FieldValue::Set(_) => field.kind.empty(),
+                FieldValue::Register(Register(values)) => FieldValue::Register(Register(
+                    values.iter().map(|(dot, value)| (*dot, copy(value))).collect(),
+                )),
+                FieldValue::Counter(_) | FieldValue::Flag(_) => entry.value.clone(),
+            };
+            let content = Content::Field(Box::new(Entry { presence: entry.presence.clone(), value }));
+            self.add(Place { path: Arc::clone(&path), element: None }, content);
+            match &entry.value {
+                FieldValue::Map(map) => self.add_map(&path, map),
+                FieldValue::Set(set) => self.add_set(&path, set),
+                _ => {}
+            }
+        }
+    }
+}
+
+/// The inverse of [`split`]. For every part, `parts` must include the fields that contain it.
+pub fn join<'a>(kind: Kind, parts: impl Iterator<Item = &'a Part>) -> State {
+    let mut parts = parts.peekable();
+    let state = match kind {
+        Kind::Map => State::Map(take_map(&mut parts, 1)),
+        Kind::GSet => State::GSet(take_elements(&mut parts).map(|(element, _)| element).collect()),
+        _ => State::Set(Set(take_elements(&mut parts).collect())),
+    };
+    assert!(parts.next().is_none(), "a part lacks the field that contains it");
+    state
+}
+
+fn take_elements<'a>(
+    parts: &mut Peekable<impl Iterator<Item = &'a Part>>,
+) -> impl Iterator<Item = (Bytes, DotSet)> {
+    iter::from_fn(|| {
+        let (element, dots) = parts.next_if(|part| part.place.element.is_some())?.element()?;
+        Some((Bytes::copy_from_slice(element), dots.iter().copied().collect()))
+    })
+}
+
+fn take_map<'a>(parts: &mut Peekable<impl Iterator<Item = &'a Part>>, depth: usize) -> Map {
+    let take_field = || {
+        let part = parts.next_if(|part| part.place.path.len() == depth)?;
+        let Content::Field(entry) = &part.content else { return None };
+        let value = match &entry.value {
+            FieldValue::Map(_) => FieldValue::Map(take_map(parts, depth + 1)),
+            FieldValue::Set(_) => FieldValue::Set(Set(take_elements(parts).collect())),
+            value => value.clone(),
+        };
+        Some((part.place.path.last()?.clone(), Entry { presence: entry.presence.clone(), value }))
+    };
+    Map(iter::from_fn(take_field).collect())
+}

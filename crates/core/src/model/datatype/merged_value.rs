@@ -1,0 +1,128 @@
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::deferred::Arrivals;
+use super::{DataType, Edit, Kind, Refusal};
+use crate::model::version::{Dot, Siblings, Value, VersionVector};
+
+/// The result of merging all siblings of one kind of data type.
+///
+/// All versions of that kind are merged. A sibling delete or plain value removes the elements that its client
+/// had seen, and concurrent changes survive it. Plain values and data types of another kind remain siblings,
+/// as in Riak.
+///
+/// The tombstone of an expired value removes nothing, because another home may have renewed that value in
+/// time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MergedValue {
+    /// `None` if there is no version of this kind, for example because the value was deleted.
+    pub value: Option<Arc<DataType>>,
+    /// The dots superseded by deletes and plain values.
+    deleted: VersionVector,
+    /// The versions that the next change supersedes (the merged and the expired ones), with their causal
+    /// histories.
+    replaced: VersionVector,
+    /// The dots of the versions that remain siblings of the next change. These include deletes, which must
+    /// outlast a value that expires.
+    staying: Vec<Dot>,
+}
+
+impl MergedValue {
+    pub fn of(siblings: &Siblings, kind: Kind) -> Self {
+        let mut result = Self::default();
+        for version in siblings.versions() {
+            match &version.value {
+                Value::DataType(value) if value.kind() == kind => result.merge(value),
+                Value::Tombstone if version.has_expired() => {}
+                Value::Tombstone | Value::Data(_) => {
+                    result.deleted.join(&version.past);
+                    result.staying.push(version.dot);
+                    continue;
+                }
+                Value::DataType(_) => {
+                    result.staying.push(version.dot);
+                    continue;
+                }
+            }
+            result.replaced.join(&version.past);
+            result.replaced.insert(version.dot);
+        }
+        if let Some(mut value) = result.value.take_if(|_| !result.staying.is_empty()) {
+            Arc::make_mut(&mut value).apply_siblings(&result.arrivals());
+            result.value = Some(value);
+        }
+        result
+    }
+
+    fn arrivals(&self) -> Arrivals<'_> {
+        Arrivals { deleted: &self.deleted, staying: &self.staying, replaced: &self.replaced }
+    }
+
+    /// Merges all siblings of the same kind as the first data type in `siblings`.
+    pub fn of_any(siblings: &Siblings) -> Option<Arc<DataType>> {
+        let mut values = siblings.versions().iter().filter_map(|version| match &version.value {
+            Value::DataType(value) => Some(value.kind()),
+            Value::Data(_) | Value::Tombstone => None,
+        });
+        Self::of(siblings, values.next()?).value
+    }
+
+    fn merge(&mut self, other: &Arc<DataType>) {
+        self.value = Some(match &self.value {
+            None => Arc::clone(other),
+            Some(value) => Arc::new(value.merge(other)),
+        });
+    }
+
+    /// Returns the value of the next version, whose dot is in `edit`.
+    pub(crate) fn updated(&self, edit: Edit<'_>) -> Result<DataType, Refusal> {
+        let mut value =
+            self.value.as_deref().cloned().unwrap_or_else(|| DataType::new(edit.mutation.op.kind()));
+        let dot = self.content_dot(value.clock(), edit.dot);
+        value.edit(&Edit { dot, ..edit }, &self.arrivals())?;
+        Ok(value)
+    }
+
+    /// Like [`Self::updated`], for an operation that the value already contains.
+    pub(crate) fn unchanged(&self, edit: Edit<'_>) -> DataType {
+        let mut value =
+            self.value.as_deref().cloned().unwrap_or_else(|| DataType::new(edit.mutation.op.kind()));
+        value.clock.insert(self.content_dot(value.clock(), edit.dot));
+        value
+    }
+
+    /// Returns the dot for the content written by the version `dot`. Adding it to the clock also covers all
+    /// earlier dots of its actor, so none of those may belong to expired content.
+    fn content_dot(&self, clock: &VersionVector, dot: Dot) -> Dot {
+        let lane = dot.actor;
+        let previous = self.replaced.counter(lane);
+        if previous <= clock.counter(lane).max(self.deleted.counter(lane)) {
+            return dot;
+        }
+        let is_current = |entry: &&Dot| entry.counter == previous && entry.actor.is_generation_of(lane);
+        let current = clock.entries().iter().find(is_current).map(|entry| entry.actor);
+        Dot { actor: current.unwrap_or_else(|| lane.generation(dot.counter)), ..dot }
+    }
+
+    /// Returns the causal histories of the deletes and plain values among the siblings.
+    pub(crate) fn deleted(&self) -> &VersionVector {
+        &self.deleted
+    }
+
+    /// Returns the dots of the versions that the next change leaves as its siblings.
+    pub(crate) fn staying(&self) -> &[Dot] {
+        &self.staying
+    }
+
+    /// Returns the causal history of a version that supersedes the merged and the expired versions, as far as
+    /// that is possible without covering the others.
+    pub(crate) fn past(&self) -> VersionVector {
+        let before_staying = |dot: &Dot| {
+            let staying = self.staying.iter().filter(|staying| staying.actor == dot.actor);
+            let first = staying.map(|staying| staying.counter).min().unwrap_or(u64::MAX);
+            Dot { counter: dot.counter.min(first - 1), ..*dot }
+        };
+        let entries = self.replaced.entries().iter().map(before_staying);
+        entries.filter(|dot| dot.counter > 0).collect::<VersionVector>().without_generations()
+    }
+}

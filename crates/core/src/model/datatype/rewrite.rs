@@ -1,0 +1,43 @@
+//! Rewriting all content of a value under one new dot, for an undelete. Under the old dots, a home that still
+//! has the tombstone would remove the content with its next change.
+
+use super::form::Form;
+use super::{DataType, FieldValue, Map, Set, State};
+use crate::model::version::Dot;
+
+impl DataType {
+    pub(crate) fn rewrite(&mut self, dot: Dot) {
+        let mut state = self.to_state().into_owned();
+        match &mut state {
+            State::Counter(counter) => counter.rewrite(dot),
+            State::Set(set) => set.rewrite(dot),
+            State::Map(map) => map.rewrite(dot),
+            State::Hll(_) | State::GSet(_) => {}
+        }
+        self.state = Form::of(state);
+        self.clock.insert(dot);
+    }
+}
+
+impl Set {
+    fn rewrite(&mut self, dot: Dot) {
+        self.0.values_mut().for_each(|dots| dots.replace(dot));
+    }
+}
+
+impl Map {
+    fn rewrite(&mut self, dot: Dot) {
+        for entry in self.0.values_mut() {
+            entry.presence.replace(dot);
+            match &mut entry.value {
+                FieldValue::Counter(counter) => counter.rewrite(dot),
+                FieldValue::Register(register) => {
+                    register.0 = register.value().map(|value| (dot, value.clone())).into_iter().collect();
+                }
+                FieldValue::Map(map) => map.rewrite(dot),
+                FieldValue::Flag(flag) => flag.0 = flag.0.dots().iter().map(|_| dot).collect(),
+                FieldValue::Set(set) => set.rewrite(dot),
+            }
+        }
+    }
+}

@@ -1,0 +1,38 @@
+use alloc::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::dots::{DotSet, DotStore};
+use super::op::Refusal;
+use crate::model::version::{Dot, VersionVector};
+
+/// An observed-remove set. A remove affects only the adds that its client had seen, so a concurrent add wins.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Set(pub BTreeMap<Bytes, DotSet>);
+
+impl Set {
+    pub fn elements(&self) -> impl Iterator<Item = &Bytes> {
+        self.0.keys()
+    }
+
+    pub(super) fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
+        Self(self.0.iter().map(|(element, dots)| (convert(element), dots.clone())).collect())
+    }
+
+    pub(super) fn add(&mut self, dot: Dot, element: Bytes) {
+        self.0.entry(element).or_default().replace(dot);
+    }
+
+    pub(super) fn remove(&mut self, element: &Bytes) -> Result<(), Refusal> {
+        self.0.remove(element).map(|_| ()).ok_or_else(|| Refusal::NoElement(element.clone()))
+    }
+
+    pub(super) fn remove_known(&mut self, element: &Bytes, seen: &VersionVector) {
+        if let Some(dots) = self.0.get_mut(element) {
+            dots.remove_dots(seen);
+            if dots.is_empty() {
+                self.0.remove(element);
+            }
+        }
+    }
+}

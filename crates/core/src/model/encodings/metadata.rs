@@ -1,0 +1,235 @@
+//! Encodes cluster-wide protocol state as entries of the drivers' [`Metadata`](crate::model::membership::Metadata),
+//! which every release stores, merges and gossips without understanding it. No name here can be that of a
+//! user or a grant, because those are JSON lists.
+
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::model::id::{ClusterId, NodeId, StoreId};
+use crate::model::membership::boots::{BootLog, Imports, LoggedBoot, RescueNotes, UnreplicatedBoots};
+use crate::model::membership::{Cluster, MetadataValue, Register};
+
+const ID_ENTRY: &[u8] = b"cluster-id";
+const UNREPLICATED_BOOTS_ENTRY: &[u8] = b"cluster-lone-boots";
+const IMPORTS_ENTRY: &[u8] = b"cluster-imports";
+/// Followed by the hash of a bucket.
+const COMPETING_HOMES_PREFIX: [u8; 8] = *b"cluster#";
+/// Followed by the ID of a store.
+const BOOT_LOG_PREFIX: [u8; 8] = *b"cluster@";
+/// Followed by the ID of a member.
+const STAYS_PREFIX: [u8; 8] = *b"cluster=";
+
+/// The writer of entries that must be identical on every node.
+const ANY_NODE: NodeId = NodeId(0);
+/// As the writer of [`UNREPLICATED_BOOTS_ENTRY`], encodes [`UnreplicatedBoots::are_shared`].
+const SHARED: NodeId = NodeId(1);
+
+/// A number that only increases. It is encoded as the count of its entry, because a merge keeps the higher
+/// count.
+#[derive(Clone, Copy, Debug)]
+pub enum Watermark {
+    /// The highest fence under which tombstones were reaped.
+    Reaping,
+    /// The highest fence under which tombstones got retention timestamps.
+    Stamping,
+    /// Like `Reaping`, but the members need not have saved that fence: the reaping came before a restore from
+    /// backups, or its node knew no other member.
+    UnsharedReaping,
+    /// The highest epoch of a ring that was restored from a backup.
+    RestoredEpoch,
+    /// The lowest fence of a valid retention timestamp.
+    ValidStamps,
+}
+
+impl Watermark {
+    const ALL: [Self; 5] =
+        [Self::Reaping, Self::Stamping, Self::UnsharedReaping, Self::RestoredEpoch, Self::ValidStamps];
+
+    fn name(self) -> &'static [u8] {
+        match self {
+            Self::Reaping => b"cluster-reaping",
+            Self::Stamping => b"cluster-stamping",
+            Self::UnsharedReaping => b"cluster-restored-reaping",
+            Self::RestoredEpoch => b"cluster-restored-epoch",
+            Self::ValidStamps => b"cluster-kept-copies",
+        }
+    }
+}
+
+/// A value of N that operators have asked for.
+#[derive(Clone, Copy, Debug)]
+pub enum RequestedN {
+    Staged,
+    Committed,
+}
+
+impl RequestedN {
+    fn name(self) -> &'static [u8] {
+        match self {
+            Self::Staged => b"cluster-staged-n",
+            Self::Committed => b"cluster-n",
+        }
+    }
+}
+
+/// Returns whether the entry `name` is protocol state that does not count towards the limits of the metadata.
+pub fn is_exempt_from_limits(name: &[u8]) -> bool {
+    Watermark::ALL.iter().any(|watermark| watermark.name() == name)
+        || [UNREPLICATED_BOOTS_ENTRY, IMPORTS_ENTRY, RequestedN::Staged.name(), RequestedN::Committed.name()]
+            .contains(&name)
+        || [COMPETING_HOMES_PREFIX, BOOT_LOG_PREFIX, STAYS_PREFIX]
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+}
+
+fn numbered_name(prefix: [u8; 8], number: u64) -> [u8; 16] {
+    let mut name = [0; 16];
+    name[..8].copy_from_slice(&prefix);
+    name[8..].copy_from_slice(&number.to_be_bytes());
+    name
+}
+
+/// The name is a hash, so that gets can look it up without allocating. A collision only makes them wait for
+/// more replies.
+fn competing_homes_name(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
+    numbered_name(COMPETING_HOMES_PREFIX, xxh3_64_with_seed(bucket, xxh3_64(bucket_type)))
+}
+
+fn id_entry(id: &Register<ClusterId>) -> Register<Option<MetadataValue>> {
+    Register { count: id.count, by: id.by, value: Some(MetadataValue(id.value.0.to_be_bytes().into())) }
+}
+
+impl Cluster {
+    /// Returns whether both states have the same metadata, apart from protocol state.
+    pub(crate) fn has_same_driver_metadata(&self, other: &Self) -> bool {
+        let is_of_driver = |(name, _): &(&Vec<u8>, _)| *name != ID_ENTRY && !is_exempt_from_limits(name);
+        self.metadata.iter().filter(is_of_driver).eq(other.metadata.iter().filter(is_of_driver))
+    }
+
+    /// Returns 0 if it was never raised.
+    pub(crate) fn watermark(&self, watermark: Watermark) -> u64 {
+        self.metadata.get(watermark.name()).map_or(0, |entry| entry.count)
+    }
+
+    pub(crate) fn raise_watermark(&mut self, watermark: Watermark, to: u64) {
+        self.raise_count(watermark.name(), to);
+    }
+
+    pub(crate) fn take_watermark(&mut self, watermark: Watermark) -> Option<u64> {
+        self.metadata.remove(watermark.name()).map(|entry| entry.count)
+    }
+
+    fn raise_count(&mut self, name: &[u8], count: u64) {
+        self.metadata.entry(name.into()).or_default().merge(&Register { count, ..Register::default() });
+    }
+
+    /// Returns whether a bucket was created twice, with different values of `n_val`. An empty `bucket` means
+    /// the bucket type.
+    pub(crate) fn had_competing_homes(&self, bucket_type: &[u8], bucket: &[u8]) -> bool {
+        self.metadata.contains_key(&competing_homes_name(bucket_type, bucket)[..])
+    }
+
+    pub(crate) fn set_competing_homes(&mut self, bucket_type: &[u8], bucket: &[u8]) {
+        self.raise_count(&competing_homes_name(bucket_type, bucket), 1);
+    }
+
+    pub(crate) fn requested_n(&self, which: RequestedN) -> Option<u8> {
+        self.metadata_of(which.name())?.first().copied()
+    }
+
+    pub(crate) fn set_requested_n(&mut self, which: RequestedN, by: NodeId, n: Option<u8>) {
+        if self.requested_n(which) != n {
+            self.metadata.entry(which.name().into()).or_default().set(by, n.map(|n| MetadataValue(vec![n])));
+        }
+    }
+
+    /// Returns whether the last leave of `node` was cancelled.
+    pub(crate) fn stays(&self, node: NodeId) -> bool {
+        self.metadata_of(&numbered_name(STAYS_PREFIX, node.0)).is_some()
+    }
+
+    pub(crate) fn set_stays(&mut self, node: NodeId, stays: bool) {
+        let entry = self.metadata.entry(numbered_name(STAYS_PREFIX, node.0).into()).or_default();
+        entry.set(ANY_NODE, stays.then(|| MetadataValue(Vec::new())));
+    }
+
+    /// Returns the cluster's proposed or settled ID.
+    pub(crate) fn id_register(&self) -> Option<Register<ClusterId>> {
+        let Register { count, by, value } = self.metadata.get(ID_ENTRY)?;
+        let bytes = value.as_ref()?.0.as_slice().try_into().ok()?;
+        Some(Register { count: *count, by: *by, value: ClusterId(u64::from_be_bytes(bytes)) })
+    }
+
+    pub(crate) fn merge_id_register(&mut self, id: &Register<ClusterId>) {
+        self.metadata.entry(ID_ENTRY.into()).or_default().merge(&id_entry(id));
+    }
+
+    pub(crate) fn overwrite_id(&mut self, count: u64, id: ClusterId) {
+        self.metadata.insert(ID_ENTRY.into(), id_entry(&Register { count, by: ANY_NODE, value: id }));
+    }
+
+    pub(crate) fn boot_log(&self, store: StoreId) -> BootLog {
+        let Some(entry) = self.metadata.get(&numbered_name(BOOT_LOG_PREFIX, store.0)[..]) else {
+            return BootLog::default();
+        };
+        let bytes = entry.value.as_ref().map_or(&[][..], |value| &value.0);
+        let (boots, _) = bytes.as_chunks::<8>().0.as_chunks::<3>();
+        let decode = |words: &[[u8; 8]; 3]| {
+            let [number, life, fence] = words.map(u64::from_be_bytes);
+            LoggedBoot { number, life, fence }
+        };
+        BootLog(Register { count: entry.count, by: entry.by, value: boots.iter().map(decode).collect() })
+    }
+
+    pub(crate) fn set_boot_log(&mut self, store: StoreId, BootLog(log): &BootLog) {
+        let words = log.value.iter().flat_map(|boot| [boot.number, boot.life, boot.fence]);
+        let value = Some(MetadataValue(words.flat_map(u64::to_be_bytes).collect()));
+        self.metadata.insert(
+            numbered_name(BOOT_LOG_PREFIX, store.0).into(),
+            Register { count: log.count, by: log.by, value },
+        );
+    }
+
+    /// Removes and returns the notes of the node that saved this state. Unlike the other entries, they belong
+    /// only on that node's disk.
+    pub(crate) fn take_rescue_notes(self: &mut Arc<Self>) -> RescueNotes {
+        let boots = self.take_entry(UNREPLICATED_BOOTS_ENTRY).map(|entry| UnreplicatedBoots {
+            first: entry.count,
+            were_heard: entry.value.is_some(),
+            are_shared: entry.by == SHARED,
+        });
+        let imports = self.take_entry(IMPORTS_ENTRY).and_then(|entry| {
+            let buckets = u128::from_be_bytes(entry.value?.0.try_into().ok()?);
+            Some(Imports { last_boot: entry.count, buckets })
+        });
+        RescueNotes { boots, imports: imports.unwrap_or_default() }
+    }
+
+    fn take_entry(self: &mut Arc<Self>, name: &[u8]) -> Option<Register<Option<MetadataValue>>> {
+        // A shared state is copied only if it has the entry.
+        self.metadata.get(name)?;
+        Arc::make_mut(self).metadata.remove(name)
+    }
+
+    /// Returns the state to save.
+    pub(crate) fn with_rescue_notes(mut self: Arc<Self>, notes: RescueNotes) -> Arc<Self> {
+        // An earlier release that is started on such a disk gossips the entries.
+        self.take_rescue_notes();
+        if notes.imports != Imports::default() {
+            let value = Some(MetadataValue(notes.imports.buckets.to_be_bytes().into()));
+            let entry = Register { count: notes.imports.last_boot, by: ANY_NODE, value };
+            Arc::make_mut(&mut self).metadata.insert(IMPORTS_ENTRY.into(), entry);
+        }
+        if let Some(UnreplicatedBoots { first, were_heard, are_shared }) = notes.boots {
+            let value = were_heard.then(|| MetadataValue(Vec::new()));
+            let by = if are_shared { SHARED } else { ANY_NODE };
+            Arc::make_mut(&mut self)
+                .metadata
+                .insert(UNREPLICATED_BOOTS_ENTRY.into(), Register { count: first, value, by });
+        }
+        self
+    }
+}

@@ -1,0 +1,100 @@
+//! Facts about the cluster's history that must survive a restart of all nodes.
+
+use alloc::vec::Vec;
+
+use super::cluster::Cluster;
+use super::register::Register;
+use crate::model::bucket::Props;
+use crate::model::encodings::metadata::Watermark;
+use crate::model::ring::RingEpoch;
+
+impl Cluster {
+    /// Returns the highest [fence](Self::fence) under which a tombstone has been reaped.
+    pub(crate) fn reaping_fence(&self) -> u64 {
+        self.watermark(Watermark::Reaping).max(self.watermark(Watermark::UnsharedReaping))
+    }
+
+    /// Returns whether [`record_reaping`](Self::record_reaping) would change nothing.
+    pub(crate) fn has_recorded_reaping(&self, fence: u64) -> bool {
+        self.watermark(self.reaping_watermark()) >= fence
+    }
+
+    pub(crate) fn record_reaping(&mut self, fence: u64) {
+        self.raise_watermark(self.reaping_watermark(), fence);
+    }
+
+    fn reaping_watermark(&self) -> Watermark {
+        if self.are_fences_shared() { Watermark::Reaping } else { Watermark::UnsharedReaping }
+    }
+
+    /// A sole member may be running on a snapshot from before the others joined. If it claimed that all had
+    /// saved its fences, they would take their own disks for stale.
+    fn are_fences_shared(&self) -> bool {
+        self.active().nth(1).is_some()
+    }
+
+    /// Returns a fence that every member has saved, so that a disk with a lower one is stale.
+    pub(crate) fn fence_saved_by_all(&self) -> u64 {
+        self.watermark(Watermark::Reaping).max(self.watermark(Watermark::Stamping))
+    }
+
+    pub(crate) fn record_stamping(&mut self, fence: u64) {
+        if self.are_fences_shared() {
+            self.raise_watermark(Watermark::Stamping, fence);
+        }
+    }
+
+    /// Returns whether a disk with `fence` may contain a value whose tombstone was reaped.
+    pub(crate) fn has_reaped_since(&self, fence: u64) -> bool {
+        self.reaping_fence() >= fence.max(1)
+    }
+
+    /// Returns the highest epoch of a ring that was restored from a backup, or 0 if that was only the first
+    /// ring.
+    pub(crate) fn restored_epoch(&self) -> u64 {
+        self.watermark(Watermark::RestoredEpoch)
+    }
+
+    /// Records a restore from backups. Afterwards, no backup counts as stale because of its fence.
+    pub(super) fn record_restore(&mut self) {
+        if self.ring.epoch() > RingEpoch::FIRST {
+            self.raise_watermark(Watermark::RestoredEpoch, self.ring.epoch().0);
+        }
+        if let Some(fence) = self.take_watermark(Watermark::Reaping) {
+            self.raise_watermark(Watermark::UnsharedReaping, fence);
+        }
+        // A sole member does not record its retention timestamps, but it raises the fence for them.
+        if self.take_watermark(Watermark::Stamping).is_some() || self.fence > 0 {
+            self.void_stamps();
+        }
+    }
+
+    /// Returns the lowest fence of a valid retention timestamp.
+    pub(crate) fn stamps_valid_from(&self) -> u64 {
+        self.watermark(Watermark::ValidStamps).max(1)
+    }
+
+    /// Restarts the retention of all tombstones. Call this when a member keeps a stale disk, which then has
+    /// old values under the current fence and may be copied again.
+    pub(crate) fn void_stamps(&mut self) {
+        self.raise_watermark(Watermark::ValidStamps, self.fence.saturating_add(1));
+    }
+
+    /// Records the buckets and bucket types whose first properties have a different `n_val` in `other`. Call
+    /// this before the two states are merged: the properties that win do not show that keys were written
+    /// under those that lose.
+    pub(super) fn record_competing_homes(&mut self, other: &Self) {
+        let competes = |one: &Register<Props>, other: Option<&Register<Props>>| {
+            one.count == 1
+                && other.is_some_and(|other| other.count == 1 && other.value.n_val != one.value.n_val)
+        };
+        let buckets = other.props.iter().filter(|(bucket, theirs)| competes(theirs, self.props.get(bucket)));
+        let buckets = buckets.map(|(bucket, _)| (&bucket.bucket_type[..], &bucket.name[..]));
+        let own_type = |name: &[u8]| self.types.get(name).map(|own| &own.props);
+        let types = other.types.iter().filter(|(name, theirs)| competes(&theirs.props, own_type(name)));
+        let types = types.map(|(name, _)| (&name[..], &[][..]));
+        for (bucket_type, bucket) in buckets.chain(types).collect::<Vec<_>>() {
+            self.set_competing_homes(bucket_type, bucket);
+        }
+    }
+}

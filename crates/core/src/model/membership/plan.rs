@@ -1,0 +1,395 @@
+//! Membership changes. Operators stage them one by one, review them as a plan, and commit them together. This
+//! module has no side effects.
+//!
+//! No data moves before the commit, so two joins and a leave move data only once. Gossip spreads the staged
+//! changes, so operators can review and commit the plan on any node.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::cluster::Cluster;
+use super::feature::Feature;
+use super::member::{MemberStatus, Share};
+use super::metadata::MetadataError;
+use crate::model::bucket::{PropsError, TypeError};
+use crate::model::flaw::Flaw;
+use crate::model::id::NodeId;
+use crate::model::ring::{Moves, Phase, Ring};
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Change {
+    /// A node that has announced itself becomes a member.
+    Join(Share),
+    /// A member gets a different weight or zone.
+    Reshare(Share),
+    /// A member moves its partitions to other members, and leaves.
+    Leave,
+    /// A new node takes over exactly the partitions of a member.
+    Replace { with: NodeId, departure: Departure },
+    /// A member is dead. The cluster does not wait for it, and it never returns.
+    Remove,
+}
+
+impl Change {
+    /// Returns whether this change declares a member dead. It cannot wait for an ownership change in
+    /// progress, because that may be waiting for the dead member.
+    pub fn is_forced(&self) -> bool {
+        matches!(self, Self::Remove | Self::Replace { departure: Departure::Dead, .. })
+    }
+
+    fn adds_member(&self) -> bool {
+        matches!(self, Self::Join(_) | Self::Replace { .. })
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Departure {
+    /// The member is running, and hands off its data.
+    Alive,
+    /// The member is dead. The new node fetches the data from the other homes.
+    Dead,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Plan {
+    /// The changes that the commit applies, by node.
+    pub changes: BTreeMap<NodeId, Change>,
+    pub before: Vec<NodeId>,
+    pub after: Vec<NodeId>,
+    /// The ring change from the homes before the commit to those after it. Its epoch has no meaning.
+    pub ring: Ring,
+}
+
+/// Why an operator's request failed. Nothing was changed, except in the case of [`NotKept`](Self::NotKept).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum PlanError {
+    /// No node with this ID has announced itself.
+    UnknownNode(NodeId),
+    /// The status of the node does not allow this change.
+    Status { node: NodeId, status: MemberStatus, needed: &'static str },
+    /// The weight is zero.
+    Weight,
+    /// Too few members would remain to keep N copies.
+    TooFewMembers { left: usize, n: u8 },
+    /// No changes are staged, and the owners already match the shares of the members.
+    NothingToDo,
+    /// An ownership change is in progress. Until it finishes, only dead members can be removed or replaced.
+    /// While it is copying data, nodes can also be added.
+    Moving,
+    /// This node's release is too old for the ring that the change would create. Dead members can still be
+    /// removed, or replaced by a node on a later release.
+    OldRelease(NodeId),
+    /// The staged changes differ from the plan that the operator has reviewed.
+    Changed,
+    /// A bucket's properties were not set.
+    Props(PropsError),
+    /// The change was made, but this node could not save it. If the node stops before other nodes have heard
+    /// of the change, the change is lost.
+    NotKept,
+    /// This node is not a member, or does not have the cluster state yet.
+    NotAMember,
+    /// A bucket type was not created, activated or changed.
+    Type(TypeError),
+    /// The drivers' metadata was not changed.
+    Metadata(MetadataError),
+    /// N can only be raised, and only up to `n_max`.
+    N { asked: u8, now: u8, n_max: u8 },
+    /// Only a change whose new homes are still fetching their data can be cancelled.
+    NotCopying,
+    /// The change cannot be cancelled, because this home is gone, or is leaving while a member runs an
+    /// earlier release.
+    Departs(NodeId),
+}
+
+impl Cluster {
+    /// Stages a change of `node`, replacing any that was staged earlier.
+    pub fn stage(&mut self, by: NodeId, node: NodeId, change: Change) -> Result<(), PlanError> {
+        self.check(node, &change)?;
+        let mut changes = self.staged.value.clone();
+        changes.insert(node, change);
+        self.staged.set(by, changes);
+        Ok(())
+    }
+
+    pub fn clear(&mut self, by: NodeId) {
+        self.staged.set_if_different(by, BTreeMap::new());
+        self.unstage_n(by);
+    }
+
+    pub fn plan(&self) -> Result<Plan, PlanError> {
+        Ok(self.apply_staged(None)?.1)
+    }
+
+    /// Commits the staged changes, which starts an ownership change in a new epoch of the ring. Changes that
+    /// have to wait for one in progress stay staged.
+    ///
+    /// `shown` is the plan that the operator has reviewed, if any. If it differs from the current plan,
+    /// nothing is committed. `flaw` can enable a planted bug.
+    pub fn commit(
+        &mut self,
+        by: NodeId,
+        shown: Option<&Plan>,
+        flaw: Option<Flaw>,
+    ) -> Result<Plan, PlanError> {
+        let (mut changed, plan) = self.apply_staged(flaw)?;
+        if shown.is_some_and(|shown| *shown != plan) {
+            return Err(PlanError::Changed);
+        }
+        let mut left = self.staged.value.clone();
+        left.retain(|node, _| !plan.changes.contains_key(node));
+        changed.staged.set(by, left);
+        if changed.staged_n().is_none() {
+            changed.unstage_n(by);
+        }
+        *self = changed;
+        Ok(plan)
+    }
+
+    fn check(&self, node: NodeId, change: &Change) -> Result<(), PlanError> {
+        match change {
+            Change::Join(share) => {
+                self.check_new_node(node)?;
+                check_share(share)
+            }
+            Change::Reshare(share) => {
+                self.check_status(node, |status| status == MemberStatus::Member, "a member")?;
+                check_share(share)
+            }
+            Change::Leave => self.check_status(node, |status| status == MemberStatus::Member, "a member"),
+            Change::Remove => self.check_status(node, |status| !status.is_gone(), "there still"),
+            Change::Replace { with, .. } => {
+                self.check_status(node, MemberStatus::is_active, "a member, or leaving")?;
+                self.check_new_node(*with)
+            }
+        }
+    }
+
+    fn check_new_node(&self, node: NodeId) -> Result<(), PlanError> {
+        self.check_status(node, |status| status == MemberStatus::Joining, "joining")?;
+        let contact = &self.members[&node].contact.value;
+        let reads_homes = self.n == 1 || contact.capabilities().reads_homes;
+        let knows_members =
+            !self.has_staying_member() || contact.capabilities().has(Feature::CancelledLeaves);
+        if reads_homes && knows_members { Ok(()) } else { Err(PlanError::OldRelease(node)) }
+    }
+
+    fn check_status(
+        &self,
+        node: NodeId,
+        fits: impl Fn(MemberStatus) -> bool,
+        needed: &'static str,
+    ) -> Result<(), PlanError> {
+        match self.status(node) {
+            None => Err(PlanError::UnknownNode(node)),
+            Some(status) if fits(status) => Ok(()),
+            Some(status) => Err(PlanError::Status { node, status, needed }),
+        }
+    }
+
+    /// Returns this state with the staged changes applied, and the plan of these changes.
+    ///
+    /// Partitions cannot start to move while another ownership change is in progress, or while a member runs
+    /// an old release. In that case only forced changes are applied, together with joins, because too few
+    /// members might remain otherwise. Only the list of members changes, and the partitions move later (see
+    /// `next_ring`). They also move later if the changes [restart](Self::is_restarted_by) the one in
+    /// progress.
+    fn apply_staged(&self, flaw: Option<Flaw>) -> Result<(Self, Plan), PlanError> {
+        let mut changes = self.staged.value.clone();
+        let is_restart = self.is_restarted_by(&changes);
+        let obstacle = if self.ring.phase().is_some() && !is_restart {
+            Some(PlanError::Moving)
+        } else {
+            self.with_changes(&changes)?.member_with_old_release().map(PlanError::OldRelease)
+        };
+        if let Some(obstacle) = &obstacle {
+            if !changes.values().any(Change::is_forced) {
+                return Err(obstacle.clone());
+            }
+            changes.retain(|_, change| change.is_forced() || matches!(change, Change::Join(_)));
+        }
+        let mut changed = self.with_changes(&changes)?;
+        let raised = self.staged_n().filter(|_| obstacle.is_none());
+        let is_forced = changes.values().any(Change::is_forced);
+        let left = changed.claimants().count();
+        let n = raised.unwrap_or_else(|| self.n_to_keep(is_forced));
+        if left < usize::from(n.max(1)) {
+            return Err(PlanError::TooFewMembers { left, n });
+        }
+        if raised.is_some() {
+            changed.want_n(raised);
+        }
+        if is_restart {
+            changed.ring = self.ring.reversed();
+            let ring = changed.next_ring_change();
+            return Ok((changed, Plan::new(changes, ring)));
+        }
+        let base = self.ring.base();
+        let mut homes = base.homes_of_all(self.homes_per_key());
+        for (node, change) in &changes {
+            if let Change::Replace { with, .. } = change {
+                homes.iter_mut().filter(|home| *home == node).for_each(|home| *home = *with);
+            }
+        }
+        // A node that replaces another one takes over exactly its partitions.
+        if changes.is_empty()
+            || raised.is_some()
+            || !changes.values().all(|change| matches!(change, Change::Replace { .. }))
+        {
+            homes = changed.claim_homes(&homes, flaw);
+        }
+        let ring = base.moving_to(homes.clone());
+        if ring.phase().is_none() && changes.is_empty() {
+            return Err(PlanError::NothingToDo);
+        }
+        if obstacle.is_none() {
+            changed.ring = self.ring.moving_to(homes);
+        }
+        Ok((changed, Plan::new(changes, ring)))
+    }
+
+    /// Returns whether committing `changes` reverts the ring change in progress, so that it restarts with
+    /// more members. It may be stuck because its new homes have no space, so a joining node cannot wait for
+    /// it to finish.
+    ///
+    /// A commit that declares a member dead lets the change continue, because the new homes may have the last
+    /// copies.
+    pub fn is_restarted_by(&self, changes: &BTreeMap<NodeId, Change>) -> bool {
+        self.ring.phase() == Some(Phase::Copying)
+            && changes.values().any(Change::adds_member)
+            && !changes.values().any(Change::is_forced)
+    }
+
+    /// Returns the ring change that the members start automatically when the current one has finished.
+    fn next_ring_change(&self) -> Ring {
+        let settled = Self { ring: self.ring.base(), ..self.clone() };
+        let homes = settled.ring.homes_of_all(settled.homes_per_key());
+        settled.ring.moving_to(settled.claim_homes(&homes, None))
+    }
+
+    /// Returns how many members must remain. A change that is waiting for a dead member must be able to
+    /// finish without it, even if N then stays lower than operators want.
+    fn n_to_keep(&self, is_forced: bool) -> u8 {
+        if is_forced { self.homes_per_get() } else { self.wanted_n() }
+    }
+
+    fn with_changes(&self, changes: &BTreeMap<NodeId, Change>) -> Result<Self, PlanError> {
+        let mut changed = self.clone();
+        for (node, change) in changes {
+            self.check(*node, change)?;
+            changed.apply(*node, change);
+        }
+        Ok(changed)
+    }
+
+    fn apply(&mut self, node: NodeId, change: &Change) {
+        match change {
+            Change::Join(share) => {
+                self.set_share(node, share.clone());
+                self.set_status(node, MemberStatus::Member);
+            }
+            Change::Reshare(share) => self.set_share(node, share.clone()),
+            Change::Leave => self.set_status(node, MemberStatus::Leaving),
+            Change::Remove => self.set_status(node, MemberStatus::Removed),
+            Change::Replace { with, departure } => {
+                let share = self.members.get(&node).map(|member| member.share.value.clone());
+                self.set_share(*with, share.unwrap_or_default());
+                self.set_status(*with, MemberStatus::Member);
+                match departure {
+                    Departure::Alive => self.set_status(node, MemberStatus::Leaving),
+                    Departure::Dead => self.set_status(node, MemberStatus::Removed),
+                }
+            }
+        }
+    }
+
+    fn set_share(&mut self, node: NodeId, share: Share) {
+        // Do not record which node commits, so that the same commit writes the same state on every node.
+        self.members.update(node, |member| member.share.set(NodeId(0), share));
+    }
+
+    /// Changes the status of `node`, but never back to an earlier one.
+    pub(crate) fn set_status(&mut self, node: NodeId, status: MemberStatus) {
+        if status == MemberStatus::Leaving {
+            self.end_stay(node);
+        }
+        self.members.update(node, |member| member.status = member.status.max(status));
+    }
+}
+
+fn check_share(share: &Share) -> Result<(), PlanError> {
+    if share.weight == 0 { Err(PlanError::Weight) } else { Ok(()) }
+}
+
+impl Plan {
+    fn new(changes: BTreeMap<NodeId, Change>, ring: Ring) -> Self {
+        Self { changes, before: ring.owners().to_vec(), after: ring.base_owners().to_vec(), ring }
+    }
+
+    /// Returns the N before and after the commit, if it changes.
+    pub fn raised_n(&self) -> Option<[u8; 2]> {
+        Some(self.ring.n_of_sets()).filter(|[before, after]| before < after)
+    }
+
+    /// Returns the partitions that move, and the number of partitions of each node before and after.
+    pub fn moves(&self) -> Moves {
+        Moves::between(&self.before, &self.after)
+    }
+}
+
+impl PlanError {
+    /// The text of [`PlanError::Departs`] after the name of the node.
+    pub const DEPARTS: &'static str = "is gone, or is leaving while a member runs an earlier release, and that cannot be undone; \
+        start the nodes that the change is waiting for, remove them, or join another node if space is short";
+
+    /// The text of [`PlanError::OldRelease`] after the name of the node.
+    pub const OLD_RELEASE: &'static str = "runs an earlier release, which cannot read this release's ring; upgrade it \
+        first; until then you can only remove or replace dead members";
+}
+
+impl fmt::Display for PlanError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::UnknownNode(node) => write!(f, "{node} has not contacted this cluster"),
+            Self::Status { node, status, needed } => write!(f, "{node} is {status}; it must be {needed}"),
+            Self::Weight => write!(f, "weight 0: must be in 1..=65535"),
+            Self::TooFewMembers { left, n } => {
+                write!(f, "{left} members would be left, but n is {n}")
+            }
+            Self::NothingToDo => write!(f, "nothing is staged, and no partition has to move"),
+            Self::Moving => {
+                write!(
+                    f,
+                    "an ownership change is in progress; until it finishes you can only remove or replace dead members or, while it is copying data, cancel it or add a node"
+                )
+            }
+            Self::OldRelease(node) => write!(f, "{node} {}", Self::OLD_RELEASE),
+            Self::Changed => {
+                write!(f, "the staged changes differ from the plan that was shown; review the plan again")
+            }
+            Self::Props(error) => error.fmt(f),
+            Self::NotKept => {
+                write!(
+                    f,
+                    "committed, but this node could not save the change to disk; check the status later"
+                )
+            }
+            Self::NotAMember => write!(f, "this node is not a member of the cluster"),
+            Self::Type(error) => error.fmt(f),
+            Self::Metadata(error) => error.fmt(f),
+            Self::N { asked, now, n_max } => {
+                write!(f, "n = {asked}: must be greater than the current {now}, and at most {n_max}")
+            }
+            Self::NotCopying => write!(f, "no change is copying data, so there is nothing to cancel"),
+            Self::Departs(node) => write!(f, "{node} {}", Self::DEPARTS),
+        }
+    }
+}
+
+impl core::error::Error for PlanError {}
+
+impl From<PropsError> for PlanError {
+    fn from(error: PropsError) -> Self {
+        Self::Props(error)
+    }
+}

@@ -1,0 +1,196 @@
+//! The record: everything that a store keeps for one key.
+//!
+//! The core never reads a record to modify it and write it back. Instead it sends an [`Update`] to the store,
+//! which calls [`Update::apply`] on the stored record and writes the result.
+
+mod coordinate;
+#[cfg(test)]
+mod forwarded_write_laws;
+#[cfg(test)]
+mod laws;
+mod limits;
+mod planted_bugs;
+#[cfg(test)]
+mod siblings_limit_tests;
+mod stamp;
+#[cfg(test)]
+mod tests;
+mod update;
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::hash::{Hash, Hasher};
+
+use xxhash_rust::xxh3::xxh3_128;
+
+pub use self::stamp::Stamp;
+pub use self::update::{Change, LastHintAction, Update, UpdateError};
+use crate::model::datatype::Mutation;
+use crate::model::id::{NodeId, RequestId};
+use crate::model::time::WallTime;
+use crate::model::version::{Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version};
+
+/// Everything that a store keeps for one key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Record {
+    /// The state of the key. This is the only part that the node sends to other nodes.
+    pub siblings: Siblings,
+    /// The last dot that *this store* issued for the key, from which it continues counting. `None` if a merge
+    /// created the record.
+    pub last_dot: Option<Dot>,
+    /// The latest retention timestamp since `last_dot` was issued. It is only [valid](Self::is_stamped) while
+    /// the state is unchanged.
+    pub stamp: Option<Stamp>,
+    /// The homes that still lack the state of this record, sorted and without duplicates.
+    pub hints: Vec<NodeId>,
+}
+
+/// A client's write, which the coordinator sends to its store.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Write {
+    /// The ID of the client's request. If the record already has a version with this ID and the same value,
+    /// no second one is created.
+    pub request: RequestId,
+    /// The versions that the client had read, which the write replaces.
+    pub context: Context,
+    /// The new value, or the operation on a data type.
+    pub value: WriteContent,
+    /// The result of [`Context::write_time`] on the node that received the client's request.
+    pub written_at: WallTime,
+    /// When the value expires, as determined by the node that received the request. A delete has no expiry.
+    pub expiry: Expiry,
+}
+
+impl Write {
+    /// Returns an ID that is the same for all attempts of this write.
+    pub(crate) fn identity(&self) -> RequestId {
+        match &self.value {
+            WriteContent::Value(value) => identity(self.request, Some(value)),
+            WriteContent::Changed(_) => identity(self.request, None),
+        }
+    }
+
+    /// Returns the number of earlier attempts that may have been applied, or 0 if the client does not count them.
+    pub(crate) fn attempt(&self) -> u64 {
+        self.context.0.attempt_of(self.request)
+    }
+
+    fn has_created(&self, version: &Version) -> bool {
+        version.request == self.request
+            && !version.has_expired()
+            && match &self.value {
+                WriteContent::Value(value) => *value == version.value,
+                WriteContent::Changed(_) => matches!(version.value, Value::DataType(_)),
+            }
+    }
+
+    /// Returns whether `state` shows an earlier attempt of this write, but not the one just before it. The
+    /// attempts in between may have versions elsewhere, which would outlive a delete of the known one. So the
+    /// write needs a new version, whose number supersedes them.
+    pub(crate) fn has_unknown_attempts(&self, state: &Siblings, policy: Policy) -> bool {
+        let attempt = self.attempt();
+        attempt > 1
+            && state.versions().iter().all(|version| version.past.attempt_of(self.request) < attempt - 1)
+            && state.visible(policy).versions().iter().any(|version| self.has_created(version))
+    }
+
+    /// Returns the dot of this write if it has already been applied: `state` contains its version, or covers
+    /// `earlier_dot`. If a numbered attempt of it has been replaced, returns the dot of the replacement.
+    pub(crate) fn dot_in(&self, state: &Siblings, earlier_dot: Option<Dot>) -> Option<Dot> {
+        let is_own = |version: &&Version| self.has_created(version);
+        let is_known = |dot: &Dot| state.counter(dot.actor) >= dot.counter;
+        let is_successor = |version: &&Version| version.past.attempt_of(self.request) > 0;
+        let own = state.versions().iter().find(is_own).map(|version| version.dot);
+        own.or(earlier_dot.filter(is_known)).or_else(|| Some(state.versions().iter().find(is_successor)?.dot))
+    }
+}
+
+/// Combines a request ID with the value that it writes. Clients choose the IDs, and if one is reused for a
+/// different value, the second write must not be mistaken for a retry. A data type does not show which
+/// operation produced it, so there only the ID counts.
+pub(crate) fn identity(request: RequestId, value: Option<&Value>) -> RequestId {
+    let content = match value {
+        Some(Value::Data(data)) => xxh3_128(data),
+        Some(Value::Tombstone) => 1 << 127,
+        Some(Value::DataType(_)) | None => 0,
+    };
+    RequestId(request.0 ^ content)
+}
+
+/// What a [`Write`] stores.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WriteContent {
+    /// A new value, or a tombstone.
+    Value(Value),
+    /// An operation on the stored data type.
+    ///
+    /// The operation has its own context, which limits what it removes, but does not decide which versions
+    /// are replaced. The new version replaces those to which the operation was applied.
+    Changed(Arc<Mutation>),
+}
+
+impl WriteContent {
+    /// Returns the size of the value or the operation, in bytes.
+    pub fn value_bytes(&self) -> u64 {
+        match self {
+            Self::Value(Value::Data(data)) => data.len() as u64,
+            Self::Value(Value::Tombstone) => 0,
+            Self::Value(Value::DataType(value)) => value.value_bytes(),
+            Self::Changed(mutation) => mutation.op.value_bytes(),
+        }
+    }
+}
+
+impl From<Value> for WriteContent {
+    fn from(value: Value) -> Self {
+        Self::Value(value)
+    }
+}
+
+/// Hashes [`WriteContent::Value`] exactly like the bare value, so that traces have the same digests in all
+/// releases.
+impl Hash for WriteContent {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        // `Value` uses the discriminants 0 to 2.
+        const CHANGED: isize = 3;
+        match self {
+            Self::Value(value) => value.hash(state),
+            Self::Changed(mutation) => {
+                state.write_isize(CHANGED);
+                mutation.hash(state);
+            }
+        }
+    }
+}
+
+impl Record {
+    fn merge(&mut self, siblings: &Siblings, policy: Policy) {
+        self.siblings = self.siblings.merge(siblings, policy).without_values_behind_tombstone(policy);
+    }
+
+    fn expire(&mut self, now: WallTime, policy: Policy) {
+        self.end_wait();
+        self.siblings = self.siblings.expired(now).without_values_behind_tombstone(policy);
+    }
+
+    /// Adds hints for `homes`. Returns those that had none.
+    fn add_hints(&mut self, homes: impl IntoIterator<Item = NodeId>) -> Vec<NodeId> {
+        let mut add = |home: &NodeId| {
+            let position = self.hints.binary_search(home);
+            position.map_err(|index| self.hints.insert(index, *home)).is_err()
+        };
+        homes.into_iter().filter(|home| add(home)).collect()
+    }
+
+    fn has_hint(&self, home: NodeId) -> bool {
+        self.hints.binary_search(&home).is_ok()
+    }
+
+    /// Deletes the hint for `home` if the state that it has durably stored is still that of this record.
+    /// Apart from a redirection, this is the only place that deletes a single hint.
+    fn delete_hint(&mut self, home: NodeId, delivered: Digest) {
+        if self.siblings.digest() == delivered {
+            self.hints.retain(|&hint| hint != home);
+        }
+    }
+}

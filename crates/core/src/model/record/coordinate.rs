@@ -1,0 +1,264 @@
+//! Adds a client's write to a record: issues its dot, and determines which stored versions it replaces.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{Record, UpdateError, Write, WriteContent};
+use crate::model::datatype::{Edit, MergedValue, Mutation};
+use crate::model::limits::Limits;
+use crate::model::time::WallTime;
+use crate::model::version::{
+    Actor, CHANGE_LANE, Context, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector, pruned,
+    with_newest_retries,
+};
+
+/// The settings with which a store coordinates a write. [`Update::Coordinate`](super::Update::Coordinate)
+/// describes them.
+#[derive(Clone, Copy)]
+pub(super) struct Coordination<'a> {
+    pub mint: Actor,
+    pub continuous_since: u64,
+    pub past_entries_max: usize,
+    pub policy: Policy,
+    pub limits: &'a Limits,
+}
+
+impl Record {
+    /// Issues a dot for `write`, and adds the new version to the record. Returns the dot.
+    pub(super) fn coordinate(
+        &mut self,
+        write: &Write,
+        settings: Coordination<'_>,
+    ) -> Result<Dot, UpdateError> {
+        let version = match &write.value {
+            WriteContent::Value(value) => self.version_of_value(write, value, settings)?,
+            WriteContent::Changed(mutation) => {
+                // The operation must not revive a value that has expired, but is still stored.
+                self.siblings = self.siblings.expired(write.expiry_cutoff().0);
+                self.version_of_change(write, mutation, settings)?
+            }
+        };
+        let dot = version.dot;
+        assert!(dot.counter > self.siblings.counter(dot.actor), "a write gets a dot that its record knows");
+        self.last_dot = Some(dot);
+        self.stamp = None;
+        let state =
+            self.siblings.with(version, settings.policy).without_values_behind_tombstone(settings.policy);
+        let before = core::mem::replace(&mut self.siblings, state);
+        // A version that wins by timestamp absorbs the causal histories of the losers, so it is pruned again.
+        // An older winner is not, because other homes may still have the versions that it replaced.
+        if let [winner] = self.siblings.versions()
+            && winner.dot == dot
+            && settings.policy != Policy::KeepSiblings
+            && winner.past.entries().len() + winner.past.attempt_entries().len()
+                > settings.past_entries_max.min(settings.limits.retries_max)
+            && !has_data_type(&before)
+            && let past = pruned(&winner.past, &actors(&before), settings.past_entries_max)
+            && let past = with_newest_retries(past, settings.past_entries_max, settings.limits)
+        {
+            self.siblings = Siblings::from_versions(alloc::vec![Version { past, ..winner.clone() }]);
+        }
+        Ok(dot)
+    }
+
+    fn version_of_value(
+        &self,
+        write: &Write,
+        value: &Value,
+        settings: Coordination<'_>,
+    ) -> Result<Version, UpdateError> {
+        let past = self.past_of(write, settings);
+        // Expired values must not pile up in a lane behind a live value, because no write could replace them
+        // there.
+        let time_left = |expiry: Expiry| expiry.0.0.saturating_sub(write.written_at.0);
+        let blocks = |version: &Version| {
+            let lives_far_longer = time_left(version.expiry) / 2 > time_left(write.expiry);
+            (version.has_expired() || lives_far_longer) && !past.contains(version.dot)
+        };
+        let is_free = |lane: Actor| {
+            !self.siblings.versions().iter().any(|version| version.dot.actor == lane && blocks(version))
+        };
+        Ok(Version {
+            dot: self.next_dot(0..CHANGE_LANE, is_free, &write.context.0, settings)?,
+            past,
+            request: write.request,
+            written_at: self.time_of(write, settings.policy),
+            value: value.clone(),
+            expiry: write.expiry,
+        })
+    }
+
+    fn version_of_change(
+        &self,
+        write: &Write,
+        mutation: &Mutation,
+        settings: Coordination<'_>,
+    ) -> Result<Version, UpdateError> {
+        let held = MergedValue::of(&self.siblings, mutation.op.kind());
+        let is_free = |lane: Actor| held.staying().iter().all(|dot| dot.actor != lane);
+        let context = mutation.context.as_ref().map_or(&write.context.0, |context| &context.0);
+        let dot = self.next_dot(CHANGE_LANE..CHANGE_LANE + 1, is_free, context, settings)?;
+        let dot = mutation.op.timed(dot, write.written_at);
+
+        // The causal history omits the client's context, which may cover versions that have not arrived here
+        // yet.
+        let attempt = u32::try_from(write.attempt()).unwrap_or(u32::MAX);
+        let Context(past) = Context(held.past()).with_attempt(write.request, attempt);
+        let past = past.with_newest_attempt(write.request, &self.siblings);
+        let past = with_newest_retries(past, settings.past_entries_max, settings.limits);
+
+        // A delete may be all that this record has seen of a retry.
+        let attempts = past.attempt_entries().iter().chain(held.deleted().attempt_entries());
+        let attempts: VersionVector = attempts.copied().collect();
+        let retries = attempts.attempts();
+        let edit = Edit { mutation, dot, request: write.request, retries, limits: settings.limits };
+        let is_applied = self.siblings.versions().iter().any(|version| write.has_created(version));
+        let value = if is_applied {
+            held.unchanged(edit)
+        } else {
+            held.updated(edit).map_err(UpdateError::Mutation)?
+        };
+        let value = Value::DataType(Arc::new(value));
+        Ok(Version {
+            dot,
+            past,
+            request: write.request,
+            written_at: write.written_at,
+            value,
+            expiry: write.expiry,
+        })
+    }
+
+    /// Returns the causal history of the version that `write` creates.
+    ///
+    /// It contains the client's context. In a bucket that shows one value, it also contains all stored
+    /// versions, unless the write may be outdated. A client cannot reconcile versions that it never sees, so
+    /// they would accumulate.
+    ///
+    /// The history is pruned, with two exceptions. In a record with a data type, a stale version from a
+    /// pruned actor would not be a harmless false sibling, but would bring deleted elements back. And a
+    /// delete is not pruned, because a fallback cannot know which versions it replaces.
+    fn past_of(&self, write: &Write, settings: Coordination<'_>) -> VersionVector {
+        let mut seen = write.context.0.clone();
+        if settings.policy == Policy::OneValue && !self.may_be_outdated(write) {
+            seen.join(&self.siblings.context().0);
+        }
+        for tombstone in self.spent_tombstones(&write.context.0) {
+            seen.join(&tombstone.past);
+            seen.insert(tombstone.dot);
+        }
+        if settings.policy == Policy::KeepSiblings {
+            self.assert_replaces_only_read_values(&seen, &write.context.0);
+        }
+        let seen = seen.with_latest(WallTime::default()).with_newest_attempt(write.request, &self.siblings);
+        let seen = with_newest_retries(seen, settings.past_entries_max, settings.limits);
+        if seen.entries().len() <= settings.past_entries_max
+            || write.value == Value::Tombstone.into()
+            || has_data_type(&self.siblings)
+        {
+            return seen;
+        }
+        pruned(&seen, &actors(&self.siblings), settings.past_entries_max)
+    }
+
+    fn assert_replaces_only_read_values(&self, past: &VersionVector, context: &VersionVector) {
+        let versions = self.siblings.versions();
+        for Version { dot, .. } in versions.iter().filter(|version| version.value != Value::Tombstone) {
+            let was_replaced = || versions.iter().any(|other| other.past.contains(*dot));
+            assert!(
+                context.contains(*dot) || !past.contains(*dot) || was_replaced(),
+                "a write replaces a value that its client has not read"
+            );
+        }
+    }
+
+    /// Returns the tombstones that a write replaces even if its `context` does not cover them, because no
+    /// client would see them as a conflict: [retained](super::Stamp) ones, and those of expired values.
+    ///
+    /// Replacing one must not also replace an earlier sibling from the same actor, or the content of a data
+    /// type whose expiry another home may have extended.
+    fn spent_tombstones(&self, context: &VersionVector) -> impl Iterator<Item = &Version> {
+        let versions = self.siblings.versions();
+        let is_stamped = self.is_stamped();
+        let is_unseen = move |version: &&Version| !context.contains(version.dot);
+        let clocks: Vec<&VersionVector> =
+            versions
+                .iter()
+                .filter(is_unseen)
+                .filter_map(|version| {
+                    if let Value::DataType(value) = &version.value { Some(value.clock()) } else { None }
+                })
+                .collect();
+        let must_stay = |version: &&Version| {
+            let knows_content = |clock: &&VersionVector| {
+                let mut dots = version.past.entries().iter().chain([&version.dot]);
+                dots.any(|dot| dot.actor.is_change_lane() || clock.counter(dot.actor) > 0)
+            };
+            !version.has_expired() || clocks.iter().any(knows_content)
+        };
+        let staying: Vec<Dot> =
+            versions.iter().filter(is_unseen).filter(must_stay).map(|version| version.dot).collect();
+        let is_spent = move |version: &Version| {
+            let Dot { actor, counter } = version.dot;
+            version.has_expired()
+                && !actor.is_change_lane()
+                && !staying.iter().any(|dot| dot.actor == actor && dot.counter <= counter)
+        };
+        let may_be_renewed = |version: &Version| version.has_expired() && version.dot.actor.is_change_lane();
+        versions.iter().filter(move |version| (is_stamped && !may_be_renewed(version)) || is_spent(version))
+    }
+
+    /// Returns whether `write` was forwarded, and a stored version is at least as recent. The client of that
+    /// version may already have read `write`, as applied by another coordinator. A write that comes directly
+    /// from its client is always new.
+    fn may_be_outdated(&self, write: &Write) -> bool {
+        write.was_forwarded() && self.siblings.latest_time() >= Some(write.written_at)
+    }
+
+    /// Returns the timestamp of the version that `write` creates.
+    ///
+    /// In a bucket that shows one value, a write must be later than all versions that it replaces. Otherwise
+    /// a version that one of those had hidden could be later than the write, and become visible again.
+    fn time_of(&self, write: &Write, policy: Policy) -> WallTime {
+        match self.siblings.latest_time() {
+            Some(WallTime(latest)) if policy == Policy::OneValue && !self.may_be_outdated(write) => {
+                write.written_at.max(WallTime(latest.saturating_add(1)))
+            }
+            _ => write.written_at,
+        }
+    }
+
+    /// Returns the next dot for this record, in the first of `lanes` that is free.
+    ///
+    /// The record's actor continues only if this store cannot have forgotten any of its dots, and neither the
+    /// record nor the client's context has a later one. Otherwise a new actor starts.
+    fn next_dot(
+        &self,
+        lanes: core::ops::Range<u64>,
+        is_free: impl Fn(Actor) -> bool,
+        context: &VersionVector,
+        settings: Coordination<'_>,
+    ) -> Result<Dot, UpdateError> {
+        let highest_known = |actor| self.siblings.counter(actor).max(context.counter(actor));
+        let continued = |last: Dot| {
+            let actor = lanes.clone().map(|lane| last.actor.in_lane(lane)).find(|&actor| is_free(actor))?;
+            let may_continue = actor.store == settings.mint.store
+                && actor.boot >= settings.continuous_since
+                && highest_known(actor) <= last.counter;
+            Dot { actor, ..last }.next().filter(|_| may_continue)
+        };
+        let minted = || {
+            let actor = settings.mint.in_lane(lanes.start);
+            Dot { actor, counter: highest_known(actor) }.next()
+        };
+        self.last_dot.and_then(continued).or_else(minted).ok_or(UpdateError::Spent)
+    }
+}
+
+pub(super) fn actors(state: &Siblings) -> Vec<Actor> {
+    state.versions().iter().map(|version| version.dot.actor).collect()
+}
+
+fn has_data_type(state: &Siblings) -> bool {
+    state.versions().iter().any(|version| matches!(version.value, Value::DataType(_)))
+}

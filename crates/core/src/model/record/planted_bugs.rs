@@ -1,0 +1,81 @@
+//! The [planted bugs](crate::model::flaw) in the coordination of a write.
+
+use alloc::borrow::Cow;
+use alloc::sync::Arc;
+
+use super::coordinate::actors;
+use super::{Record, Write, WriteContent};
+use crate::model::datatype::{FieldOp, MapOp, Mutation, Op};
+use crate::model::flaw::Flaw;
+use crate::model::time::WallTime;
+use crate::model::version::{Actor, Context, Dot, Policy, Siblings, pruned_by_counter};
+
+impl Record {
+    /// Call this before the write is coordinated.
+    pub(super) fn apply_planted_bugs<'a>(
+        &mut self,
+        write: &'a Write,
+        mint: Actor,
+        past_entries_max: usize,
+        policy: Policy,
+        flaw: Option<Flaw>,
+    ) -> Cow<'a, Write> {
+        if flaw == Some(Flaw::PruneNewestActor) {
+            let past = pruned_by_counter(&write.context.0, &actors(&self.siblings), past_entries_max);
+            let context = Context(past.with_latest(write.context.0.latest()));
+            return Cow::Owned(Write { context, ..write.clone() });
+        }
+        if flaw == Some(Flaw::AssignmentIgnoresContext)
+            && let WriteContent::Changed(mutation) = &write.value
+            && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
+        {
+            let value = WriteContent::Changed(Arc::new(Mutation { op: mutation.op.clone(), context: None }));
+            // The timestamp also derives from the context, and would order the assignments correctly.
+            return Cow::Owned(Write { value, written_at: WallTime(0), ..write.clone() });
+        }
+        if flaw == Some(Flaw::WinnerForgetsLosers)
+            && policy == Policy::LastWriteWins
+            && self.siblings.latest_time() < Some(write.written_at)
+        {
+            self.siblings = Siblings::default();
+        }
+        if flaw == Some(Flaw::ReceiveKeepsIncarnation) {
+            self.last_dot = self.last_dot.or_else(|| self.last_received_dot(mint));
+        }
+        if flaw == Some(Flaw::VectorsWithoutDots) {
+            return Cow::Owned(self.without_dots(write));
+        }
+        Cow::Borrowed(write)
+    }
+
+    /// Returns the last dot from the store of `mint` that the stored state covers. A planted bug continues
+    /// counting from there.
+    fn last_received_dot(&self, mint: Actor) -> Option<Dot> {
+        let seen = self.siblings.context().0;
+        let is_own = |dot: &Dot| dot.actor.node == mint.node && dot.actor.store == mint.store;
+        seen.entries().iter().copied().filter(is_own).max()
+    }
+
+    /// Returns `write` as it would act if all siblings shared one version vector. Unless the client had read
+    /// the entire state, it replaces none of the stored versions.
+    fn without_dots(&self, write: &Write) -> Write {
+        let mut write = write.clone();
+        if !write.context.0.covers(&self.siblings.context().0) {
+            let first_stored = |actor| {
+                let stored = self.siblings.versions().iter().filter(|version| version.dot.actor == actor);
+                stored.map(|version| version.dot.counter).min().unwrap_or(u64::MAX)
+            };
+            let known = write.context.0.entries().iter();
+            let before =
+                known.map(|dot| Dot { counter: dot.counter.min(first_stored(dot.actor) - 1), ..*dot });
+            write.context = Context(before.filter(|dot| dot.counter > 0).collect());
+        }
+        write
+    }
+}
+
+impl MapOp {
+    pub(crate) fn only_assigns(&self) -> bool {
+        self.removes.is_empty() && self.updates.iter().all(|(_, op)| matches!(op, FieldOp::Register(_)))
+    }
+}

@@ -1,0 +1,119 @@
+//! Tests of the limits that [`Update::CoordinateWithin`] sets on the size and number of siblings.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use super::*;
+use crate::model::id::{NodeId, RequestId, StoreId};
+use crate::model::record::Write;
+use crate::model::time::WallTime;
+use crate::model::version::{Actor, Context, Expiry, Policy, SIBLINGS_MAX, Siblings, Value};
+
+const LIMIT: u64 = 100;
+
+/// A store with one key, and a client that remembers the context of an earlier read.
+#[derive(Default)]
+struct Store {
+    node: u64,
+    record: Record,
+    last_read: Context,
+    writes: u64,
+}
+
+impl Store {
+    fn update(&mut self, context: Context, bytes: u8) -> (Update, Update) {
+        self.writes += 1;
+        let write = Write {
+            request: RequestId(u128::from(self.node) << 64 | u128::from(self.writes)),
+            context,
+            value: Value::Data(vec![0; bytes.into()].into()).into(),
+            written_at: WallTime(0),
+            expiry: Expiry::NEVER,
+        };
+        let coordinate = Update::Coordinate {
+            write: Arc::new(write),
+            made: None,
+            mint: Actor { node: NodeId(self.node), store: StoreId(1), boot: 1, sequence: self.writes },
+            continuous_since: 1,
+            past_entries_max: 1_000,
+            owed: None,
+            policy: Policy::KeepSiblings,
+            flaw: None,
+        };
+        let within =
+            Update::CoordinateWithin { siblings_bytes_max: LIMIT, coordinate: Box::new(coordinate.clone()) };
+        (coordinate, within)
+    }
+
+    /// Writes a value with this context, and checks the result against the limit. Returns whether the write
+    /// was accepted.
+    fn put(&mut self, context: Context, bytes: u8) -> bool {
+        let before = self.record.siblings.value_bytes();
+        let (coordinate, within) = self.update(context, bytes);
+        let without_limit =
+            coordinate.apply(Some(&self.record)).expect("only the limit on siblings can refuse the write");
+        match within.apply(Some(&self.record)) {
+            Ok(accepted) => {
+                assert_eq!(accepted, without_limit);
+                let after = &accepted.1.siblings;
+                assert!(after.versions().len() == 1 || after.value_bytes() <= before.max(LIMIT));
+                self.record = accepted.0.expect("a write leaves a record");
+                true
+            }
+            Err(refused) => {
+                assert_eq!(refused, UpdateError::SiblingsTooLarge { bytes: before });
+                let left = &without_limit.1.siblings;
+                assert!(left.value_bytes() > LIMIT || left.versions().len() > SIBLINGS_MAX);
+                false
+            }
+        }
+    }
+
+    fn merge(&mut self, siblings: &Siblings) {
+        let siblings = siblings.clone();
+        let owed = None;
+        let policy = Policy::KeepSiblings;
+        let merged = Update::Merge { siblings, owed, policy }.apply(Some(&self.record));
+        self.record = merged.expect("a merge is never refused").0.expect("a record");
+    }
+}
+
+cartwheel_laws::laws! {
+    /// Runs two coordinators. Each gets writes without a context, writes with an old context, and states from
+    /// the other.
+    fn only_merges_exceed_the_limit_and_a_write_can_always_replace_all_siblings(steps: Vec<(bool, u8, u8)>) -> bool {
+        let mut stores = [Store { node: 1, ..Store::default() }, Store { node: 2, ..Store::default() }];
+        for (is_first, action, bytes) in steps {
+            let other = stores[usize::from(is_first)].record.siblings.clone();
+            let store = &mut stores[usize::from(!is_first)];
+            match action % 6 {
+                0..=2 => drop(store.put(Context::EMPTY, bytes)),
+                3 => drop(store.put(store.last_read.clone(), bytes)),
+                4 => store.last_read = store.record.siblings.context(),
+                _ => store.merge(&other),
+            }
+        }
+        let [one, two] = stores.each_ref().map(|store| store.record.siblings.clone());
+        stores[0].merge(&two);
+        let all = one.merge(&two, Policy::KeepSiblings);
+        let is_complete = stores[0].record.siblings == all;
+        is_complete && stores[0].put(all.context(), u8::MAX) && stores[0].record.siblings.versions().len() == 1
+    }
+}
+
+#[test]
+fn a_coordinator_limits_the_number_of_siblings_but_merges_all_of_another_one() {
+    let mut stores = [Store { node: 1, ..Store::default() }, Store { node: 2, ..Store::default() }];
+    for store in &mut stores {
+        assert!((0..SIBLINGS_MAX).all(|_| store.put(Context::EMPTY, 0)));
+        assert!(!store.put(Context::EMPTY, 0));
+    }
+    let other = stores[1].record.siblings.clone();
+    stores[0].merge(&other);
+    assert_eq!(stores[0].record.siblings.versions().len(), 2 * SIBLINGS_MAX);
+    let context = stores[0].record.siblings.context();
+    assert!(stores[0].put(context, 0), "this write leaves one version");
+    assert_eq!(stores[0].record.siblings.versions().len(), 1);
+}

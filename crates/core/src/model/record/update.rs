@@ -1,0 +1,342 @@
+//! The updates that the core sends to a store, and the pure function that applies them to a record.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::hash::{Hash, Hasher};
+
+use super::coordinate::Coordination;
+use super::limits::check_growth;
+use super::{Record, Stamp, Write};
+use crate::model::datatype::Refusal;
+use crate::model::encodings::stamp::{join_dot_and_stamp, to_merge};
+use crate::model::flaw::Flaw;
+use crate::model::id::NodeId;
+use crate::model::limits::Limits;
+use crate::model::time::WallTime;
+use crate::model::version::{Actor, Digest, Dot, Policy, Siblings, Value};
+
+/// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each
+/// request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Update {
+    /// Issues a dot for a client's write, and adds the new version to the record.
+    Coordinate {
+        /// Behind a pointer to keep `Update` small, because every storage request is moved several times.
+        write: Arc<Write>,
+        /// The dot that was issued for an earlier attempt of the request. If the record contains it, even if
+        /// only in a causal history, no second dot is issued.
+        made: Option<Dot>,
+        /// The actor to use if the record has none that may continue.
+        mint: Actor,
+        /// The first boot of this store whose actors may continue. After a crash, or on a copy of the disk,
+        /// the store may lack dots of earlier actors that peers or clients have seen.
+        continuous_since: u64,
+        past_entries_max: u32,
+        /// The home to store a hint for, if this node is a fallback.
+        owed: Option<NodeId>,
+        policy: Policy,
+        flaw: Option<Flaw>,
+    },
+    /// Merges a state from another node into the record. Adds a hint for the home `owed`, if this node is its
+    /// fallback.
+    Merge { siblings: Siblings, owed: Option<NodeId>, policy: Policy },
+    /// Adds a hint for `home` to an existing record.
+    Owe { home: NodeId },
+    /// Replaces the hint for `home`, which is no longer a home of the key, with hints for the homes in `to`.
+    /// If there are none, the hint is deleted, and this node keeps the key itself.
+    Redirect { home: NodeId, to: Vec<NodeId> },
+    /// Changes nothing. Once it is durable, all earlier updates are too.
+    Confirm,
+    /// Deletes the record, because all homes have durably stored the state `held`, or all nodes have agreed
+    /// to reap this tombstone. The record stays if its state has changed since, or if it has hints.
+    Drop { held: Digest },
+    /// Deletes the hint for `home`, which has durably stored the state `delivered`. The hint stays if the
+    /// state of the record has changed since.
+    Settle { home: NodeId, delivered: Digest, settled: LastHintAction },
+    /// Rebuilds a damaged record from the merged state of the other homes. If that is empty, no record is
+    /// created.
+    ///
+    /// This is the only update that a store applies to a record that fails its checksum, which it then treats
+    /// as missing. If the record has become readable again, the state is merged into it.
+    Salvage { siblings: Siblings, policy: Policy },
+    /// Applies an [`Update::Coordinate`], unless the siblings would grow, and exceed `siblings_bytes_max` or
+    /// [`SIBLINGS_MAX`](crate::model::version::SIBLINGS_MAX). For a data type operation, `siblings_bytes_max` limits
+    /// the size of the resulting value instead.
+    CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
+    /// Replaces the values of an existing record that have expired at `now` with tombstones. Also makes
+    /// retained tombstones reapable again.
+    Expire { now: WallTime, policy: Policy },
+    /// Sets the retention timestamp of the record's tombstones. An existing one with a fence of at least
+    /// `valid_from` stays, and only adopts the new retention period.
+    Stamp { stamp: Stamp, valid_from: u64 },
+    /// Applies a data type operation while its counters keep more request IDs than usual, because an
+    /// unreachable node may have counted the same requests.
+    KeepingNames(Box<Update>, crate::model::limits::KeptIds),
+}
+
+/// Recordings contain hashes of outputs, so `Stamp` hashes like its released form, and the other released
+/// variants as `derive` would hash them.
+impl Hash for Update {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match self {
+            Self::Coordinate {
+                write,
+                made,
+                mint,
+                continuous_since,
+                past_entries_max,
+                owed,
+                policy,
+                flaw,
+            } => {
+                (0_isize, write, made, mint, continuous_since, past_entries_max, owed, policy, flaw)
+                    .hash(state);
+            }
+            Self::Merge { siblings, owed, policy } => (1_isize, siblings, owed, policy).hash(state),
+            Self::Owe { home } => (2_isize, home).hash(state),
+            Self::Redirect { home, to } => (3_isize, home, to).hash(state),
+            Self::Confirm => 4_isize.hash(state),
+            Self::Drop { held } => (5_isize, held).hash(state),
+            Self::Settle { home, delivered, settled } => (6_isize, home, delivered, settled).hash(state),
+            Self::Salvage { siblings, policy } => (7_isize, siblings, policy).hash(state),
+            Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
+                (8_isize, siblings_bytes_max, coordinate).hash(state);
+            }
+            Self::Expire { now, policy } => (9_isize, now, policy).hash(state),
+            Self::Stamp { stamp, valid_from } => to_merge(*stamp, *valid_from).hash(state),
+            Self::KeepingNames(change, _) => (20_isize, change).hash(state),
+        }
+    }
+}
+
+/// What happens to a record when its last hint has been delivered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum LastHintAction {
+    /// Keep the record, because this node is a home of the key, or because other homes may lack it.
+    KeepRecord,
+    /// Delete the record, because this node was only a fallback.
+    DropRecord,
+}
+
+/// The result of an [`Update`], which the store reports to the core.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// The state of the key after the update.
+    pub siblings: Siblings,
+    /// The dot that `Coordinate` issued, now or for an earlier attempt of the same request.
+    pub dot: Option<Dot>,
+    /// The retention timestamp that the record has after [`Update::Stamp`].
+    pub stamp: Option<Stamp>,
+    /// The homes that got a new hint. Only a redirection can add more than one.
+    pub newly_owed: Vec<NodeId>,
+}
+
+/// Hashes like the released form, because the digests of traces depend on it.
+impl Hash for Change {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Self { siblings, dot, stamp, newly_owed } = self;
+        (siblings, join_dot_and_stamp(*dot, *stamp), newly_owed).hash(state);
+    }
+}
+
+/// Why an update was rejected. The record is left unchanged.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum UpdateError {
+    /// The record does not exist, or lacks the hint that the update was to delete or redirect. This keeps a
+    /// hint from being subtracted from the totals twice.
+    NotFound,
+    /// The state of the record has changed since the update was issued, or the record was to be deleted but
+    /// has hints.
+    MovedOn,
+    /// The data type rejects the operation.
+    Mutation(Refusal),
+    /// The coordinator cannot issue a dot, because the context claims the last possible dot of the actor that
+    /// was just created for this write. No correct client sends such a context.
+    Spent,
+    /// The write would make the siblings too large or too many.
+    SiblingsTooLarge {
+        /// The total size of the values that are already stored.
+        bytes: u64,
+    },
+}
+
+impl Update {
+    pub fn value_bytes(&self) -> u64 {
+        match self {
+            Self::Coordinate { write, .. } => write.value.value_bytes(),
+            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
+                coordinate.value_bytes()
+            }
+            Self::Merge { siblings, .. } | Self::Salvage { siblings, .. } => siblings.value_bytes(),
+            Self::Owe { .. }
+            | Self::Redirect { .. }
+            | Self::Confirm
+            | Self::Drop { .. }
+            | Self::Settle { .. }
+            | Self::Expire { .. }
+            | Self::Stamp { .. } => 0,
+        }
+    }
+
+    /// Applies this update to the `stored` record. This is a pure function.
+    ///
+    /// Returns the new record, or `None` if the store must delete it, and the change to report to the core.
+    /// After an error, the store leaves the record unchanged.
+    pub fn apply(&self, stored: Option<&Record>) -> Result<(Option<Record>, Change), UpdateError> {
+        self.apply_within(stored, &Limits::DEFAULT)
+    }
+
+    /// Like [`apply`](Self::apply), with custom limits.
+    pub fn apply_within(
+        &self,
+        stored: Option<&Record>,
+        limits: &Limits,
+    ) -> Result<(Option<Record>, Change), UpdateError> {
+        let mut record = stored.cloned().unwrap_or_default();
+        let mut dot = None;
+        let mut stamp = None;
+        let mut homes_added = Vec::new();
+        let mut is_kept = true;
+        match self {
+            Self::Coordinate {
+                write,
+                made,
+                mint,
+                continuous_since,
+                past_entries_max,
+                owed: hint_home,
+                policy,
+                flaw,
+            } => {
+                let settings = Coordination {
+                    mint: *mint,
+                    continuous_since: *continuous_since,
+                    past_entries_max: *past_entries_max as usize,
+                    policy: *policy,
+                    limits,
+                };
+                let write =
+                    &*record.apply_planted_bugs(write, *mint, settings.past_entries_max, *policy, *flaw);
+                let known = write
+                    .dot_in(&record.siblings, *made)
+                    .filter(|_| !write.has_unknown_attempts(&record.siblings, *policy));
+                dot = Some(known.map_or_else(|| record.coordinate(write, settings), Ok)?);
+                homes_added = record.add_hints(*hint_home);
+            }
+            Self::Stamp { stamp: new, valid_from } => stamp = Some(record.set_stamp(*new, *valid_from)?),
+            Self::Merge { siblings, owed: hint_home, policy } => {
+                record.merge(siblings, *policy);
+                homes_added = record.add_hints(*hint_home);
+            }
+            Self::Owe { home } if stored.is_some() => homes_added = record.add_hints([*home]),
+            Self::Redirect { home, to } if record.has_hint(*home) => {
+                record.hints.retain(|hint| hint != home);
+                homes_added = record.add_hints(to.iter().copied());
+            }
+            Self::Confirm => is_kept = stored.is_some(),
+            Self::Drop { held } if stored.is_some() => {
+                if !record.hints.is_empty() || record.siblings.digest() != *held {
+                    return Err(UpdateError::MovedOn);
+                }
+                is_kept = false;
+            }
+            Self::Settle { home, delivered, settled: after_last_hint } if record.has_hint(*home) => {
+                record.delete_hint(*home, *delivered);
+                is_kept = !record.hints.is_empty() || *after_last_hint == LastHintAction::KeepRecord;
+            }
+            Self::Expire { now, policy } if stored.is_some() => record.expire(*now, *policy),
+            Self::Owe { .. }
+            | Self::Redirect { .. }
+            | Self::Drop { .. }
+            | Self::Settle { .. }
+            | Self::Expire { .. } => {
+                return Err(UpdateError::NotFound);
+            }
+            Self::Salvage { siblings, policy } => {
+                record.merge(siblings, *policy);
+                is_kept = record != Record::default();
+            }
+            Self::KeepingNames(change, kept) => {
+                return change.apply_within(stored, &Limits { kept_names: Some(*kept), ..*limits });
+            }
+            Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
+                return coordinate.apply_up_to(*siblings_bytes_max, stored, limits);
+            }
+        }
+        let change = Change { siblings: record.siblings.clone(), dot, stamp, newly_owed: homes_added };
+        self.assert_keeps_hints(stored, is_kept.then_some(&record));
+        Ok((is_kept.then_some(record), change))
+    }
+
+    /// Asserts that this update has stored its hints, and has removed only what others are known to have.
+    fn assert_keeps_hints(&self, before: Option<&Record>, after: Option<&Record>) {
+        let has_hint = |home: &NodeId| after.is_some_and(|record| record.hints.contains(home));
+        assert!(self.hinted_homes().iter().all(has_hint), "an update omits its hint");
+        let Some(before) = before else { return };
+        let (released, is_held_elsewhere) = match self {
+            Self::Settle { home, delivered, .. } if before.siblings.digest() == *delivered => {
+                (Some(home), true)
+            }
+            Self::Redirect { home, .. } => (Some(home), false),
+            Self::Drop { held } => (None, before.siblings.digest() == *held),
+            _ => (None, false),
+        };
+        assert!(
+            before.hints.iter().all(|home| has_hint(home) || released == Some(home)),
+            "an update deletes an undelivered hint"
+        );
+        assert!(
+            after.is_some() || is_held_elsewhere || before.siblings.is_empty(),
+            "an update deletes versions that no other node has confirmed"
+        );
+    }
+
+    fn apply_up_to(
+        &self,
+        siblings_bytes_max: u64,
+        stored: Option<&Record>,
+        limits: &Limits,
+    ) -> Result<(Option<Record>, Change), UpdateError> {
+        let (updated, change) = self.apply_within(stored, limits)?;
+        if let Some(write) = self.write() {
+            let empty = Siblings::default();
+            let before = stored.map_or(&empty, |record| &record.siblings);
+            check_growth(write, before, &change.siblings, siblings_bytes_max)?;
+        }
+        Ok((updated, change))
+    }
+
+    /// Returns the homes for which this update stores a hint.
+    pub(crate) fn hinted_homes(&self) -> &[NodeId] {
+        match self {
+            Self::Coordinate { owed, .. } | Self::Merge { owed, .. } => owed.as_slice(),
+            Self::Owe { home } => core::slice::from_ref(home),
+            Self::Redirect { to, .. } => to,
+            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
+                coordinate.hinted_homes()
+            }
+            _ => &[],
+        }
+    }
+
+    /// Returns whether this update stores a tombstone, or a value that will become one.
+    pub(crate) fn needs_reaping(&self) -> bool {
+        match self {
+            Self::Merge { siblings, .. } => !siblings.is_found() || siblings.next_expiry().time().is_some(),
+            _ => self
+                .write()
+                .is_some_and(|write| write.expiry.time().is_some() || write.value == Value::Tombstone.into()),
+        }
+    }
+
+    pub fn write(&self) -> Option<&Arc<Write>> {
+        match self {
+            Self::Coordinate { write, .. } => Some(write),
+            Self::CoordinateWithin { coordinate, .. } | Self::KeepingNames(coordinate, _) => {
+                coordinate.write()
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! When a version expires, and what happens to it then.
+//!
+//! An expired version becomes a tombstone **with the same dot and causal history**, so it deletes exactly the
+//! write itself and what the write had replaced. A tombstone with a new dot could not be so precise: a
+//! history that contains the expired dot also contains all earlier dots of its actor, which may be live
+//! siblings.
+//!
+//! Each node expires its own copies, by the clocks of the majority. When two copies of a version are merged,
+//! the tombstone wins.
+
+#[cfg(test)]
+mod laws;
+
+use core::hash::{Hash, Hasher};
+
+use super::{Siblings, Value, Version};
+use crate::model::time::WallTime;
+
+/// The wall-clock time from which a version counts as deleted. Expiries are ordered by time, with
+/// [`Self::NEVER`] last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Expiry(pub WallTime);
+
+impl Expiry {
+    /// No expiry.
+    pub const NEVER: Self = Self(WallTime(u64::MAX));
+
+    /// Returns the expiry of a write that arrives at `now`, and has `ttl` seconds to live. A `ttl` of 0 means
+    /// no expiry.
+    pub fn after(now: WallTime, ttl: u32) -> Self {
+        if ttl == 0 { Self::NEVER } else { Self(WallTime(now.0.saturating_add(u64::from(ttl) * 1_000_000))) }
+    }
+
+    /// Returns the time of the expiry, or `None` for [`Self::NEVER`].
+    pub fn time(self) -> Option<WallTime> {
+        (self != Self::NEVER).then_some(self.0)
+    }
+
+    /// Returns whether the expiry has been reached at `now`.
+    pub fn is_due(self, now: WallTime) -> bool {
+        self.time().is_some_and(|time| time <= now)
+    }
+}
+
+impl Default for Expiry {
+    fn default() -> Self {
+        Self::NEVER
+    }
+}
+
+/// Hashes nothing for [`Expiry::NEVER`], so that traces without expiry have the same digests in all releases.
+impl Hash for Expiry {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.time().into_iter().for_each(|time| time.hash(state));
+    }
+}
+
+impl Version {
+    /// Returns whether this is the tombstone of an expired value. The tombstone of a delete has no expiry.
+    pub fn has_expired(&self) -> bool {
+        self.expiry != Expiry::NEVER && matches!(self.value, Value::Tombstone)
+    }
+
+    /// Returns everything in which two copies of a version can differ, apart from their causal histories.
+    pub(super) fn expiry_state(&self) -> (Expiry, bool) {
+        (self.expiry, self.has_expired())
+    }
+}
+
+impl Siblings {
+    /// Returns the state at the time `now`, with each expired value replaced by its tombstone.
+    #[must_use]
+    pub fn expired(&self, now: WallTime) -> Self {
+        if !self.next_expiry().is_due(now) {
+            return self.clone();
+        }
+        let state = self.map(|version| {
+            if self.expiry_of(version).is_due(now) {
+                Version { value: Value::Tombstone, ..version.clone() }
+            } else {
+                version.clone()
+            }
+        });
+        let data_types = |state: &Self| {
+            state.versions().iter().filter(|version| matches!(version.value, Value::DataType(_))).count()
+        };
+        assert!([0, data_types(self)].contains(&data_types(&state)), "a part of a data type expires");
+        state
+    }
+
+    /// Returns the time at which the first of the values expires.
+    pub fn next_expiry(&self) -> Expiry {
+        let values = self.versions().iter().filter(|version| !version.has_expired());
+        values.map(|version| self.expiry_of(version)).min().unwrap_or_default()
+    }
+
+    /// Returns when `version` expires. Clients see concurrent versions of a data type as one value, so they
+    /// all expire with the last.
+    fn expiry_of(&self, version: &Version) -> Expiry {
+        let is_data_type = |version: &&Version| matches!(version.value, Value::DataType(_));
+        if version.expiry == Expiry::NEVER || !is_data_type(&version) {
+            return version.expiry;
+        }
+        self.versions().iter().filter(is_data_type).map(|version| version.expiry).max().unwrap_or_default()
+    }
+
+    /// Returns whether any version has an expiry, whether or not it has been reached.
+    #[inline]
+    pub(super) fn has_expiry(&self) -> bool {
+        self.versions().iter().any(|version| version.expiry != Expiry::NEVER)
+    }
+
+    /// Returns this state, updated with the expiries in `other`. A copy lacks its expiry if it has passed
+    /// through a release without that field.
+    pub(super) fn with_expiries_of(&self, other: &Self) -> Self {
+        let is_known = |ours: &Version| {
+            other.by_dot(ours.dot).is_none_or(|theirs| {
+                let is_tombstone = |version: &Version| matches!(version.value, Value::Tombstone);
+                ours.expiry <= theirs.expiry && (is_tombstone(ours) || !is_tombstone(theirs))
+            })
+        };
+        if self.versions().iter().all(is_known) {
+            return self.clone();
+        }
+        self.map(|ours| match other.by_dot(ours.dot) {
+            Some(theirs) => Version {
+                expiry: ours.expiry.min(theirs.expiry),
+                value: if matches!(theirs.value, Value::Tombstone) {
+                    Value::Tombstone
+                } else {
+                    ours.value.clone()
+                },
+                ..ours.clone()
+            },
+            None => ours.clone(),
+        })
+    }
+}

@@ -1,0 +1,234 @@
+//! The copies of one write: which disks held it, and which event removed it from each.
+//!
+//! A disk *holds* a write as long as it has the write's version, or a later version that contains it.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{Violation, WriteId};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Dot;
+
+use super::Cause;
+use super::trail::{Event, Trail, hits};
+use crate::scenario::faults::Fault;
+use crate::trace::fields::UpdateKind;
+use crate::trace::record_change::{DiskChange, Occasion, State};
+use crate::trace::{Lane, MessageKind, request_name};
+use crate::util::words::{and, join};
+use crate::workload::entries::{self, Entries};
+
+/// The write that a chain follows: a plain write, a data type update, or a ledger entry.
+pub struct Subject<'a> {
+    /// A name such as `w4` or `c1.7`.
+    pub name: String,
+    pub write: Option<WriteId>,
+    /// The update in which a coordinator first stored it.
+    pub coordination: &'a Event,
+    /// For a plain write, its index among the writes to its key.
+    place: Option<usize>,
+    dots: Vec<Dot>,
+    /// For a ledger entry, its bits.
+    entry: Entries,
+}
+
+impl<'a> Subject<'a> {
+    pub fn of(trail: &'a Trail, violation: &Violation) -> Option<Self> {
+        let of_write = violation.write.and_then(|write| Self::of_write(trail, write));
+        of_write.or_else(|| Self::of_change(trail, RequestId(violation.request?)))
+    }
+
+    pub fn of_write(trail: &'a Trail, write: WriteId) -> Option<Self> {
+        let ((coordination, _), issued) = trail.coordination(write)?;
+        Some(Self {
+            name: write.to_string(),
+            write: Some(write),
+            coordination,
+            place: issued.place,
+            dots: Vec::new(),
+            entry: 0,
+        })
+    }
+
+    pub fn of_change(trail: &'a Trail, request: RequestId) -> Option<Self> {
+        let stores = || {
+            trail
+                .stores()
+                .filter(move |(event, change)| event.request == Some(request) && change.dot.is_some())
+        };
+        let coordination = stores().next()?.0;
+        let dots = stores().filter_map(|(_, change)| change.dot).collect();
+        Some(Self { name: request_name(request), write: None, coordination, place: None, dots, entry: 0 })
+    }
+
+    pub fn of_entry(trail: &'a Trail, number: u8) -> Option<Self> {
+        // The higher bit is set instead if a counter has counted the entry twice.
+        let entry = 3 * entries::entry(number);
+        let (coordination, _) = trail.stores().find(|(_, change)| change.after.entries() & entry != 0)?;
+        Some(Self {
+            name: format!("entry {number}"),
+            write: None,
+            coordination,
+            place: None,
+            dots: Vec::new(),
+            entry,
+        })
+    }
+
+    pub fn is_in(&self, state: &State) -> bool {
+        self.place.is_some_and(|place| state.known.contains(place))
+            || self.dots.iter().any(|dot| state.has_seen(*dot))
+            || (self.entry != 0 && state.entries() & self.entry != 0)
+    }
+
+    /// Returns the event in which the client received the acknowledgement.
+    pub fn acknowledgement(&self, trail: &'a Trail) -> Option<&'a Event> {
+        let request = self.write.and_then(|write| trail.put(write)).unwrap_or(self.coordination).request;
+        trail
+            .after(self.coordination)
+            .find(|event| event.receives(MessageKind::Answer) && event.request == request)
+    }
+
+    pub fn holders(&self, trail: &'a Trail, now: &Event) -> Vec<Lane> {
+        self.copies(trail, now)
+            .into_iter()
+            .filter(|(_, copy)| copy.removal.is_none())
+            .map(|(node, _)| node)
+            .collect()
+    }
+
+    /// Returns the most recent copy on each node that held the write before `end`.
+    pub fn copies(&self, trail: &'a Trail, end: &Event) -> BTreeMap<Lane, Custody<'a>> {
+        let mut copies = BTreeMap::<Lane, Custody<'a>>::new();
+        for event in &trail.events[..end.index] {
+            let Some(state) = event.state() else { continue };
+            match (copies.get_mut(&event.lane).filter(|copy| copy.removal.is_none()), self.is_in(state)) {
+                (Some(copy), false) => copy.removal = Some(event),
+                (None, true) => _ = copies.insert(event.lane, Custody { arrival: event, removal: None }),
+                _ => {}
+            }
+        }
+        copies
+    }
+}
+
+/// An uninterrupted period in which one disk holds a write.
+#[derive(Clone, Copy)]
+pub struct Custody<'a> {
+    pub arrival: &'a Event,
+    pub removal: Option<&'a Event>,
+}
+
+impl Custody<'_> {
+    /// Describes how the copy was lost, as the predicate of a sentence about its node, such as
+    /// `lost it due to the fault …`.
+    pub fn end(&self, trail: &Trail, subject: &Subject<'_>, cause: &mut Cause) -> Option<String> {
+        let event = self.removal?;
+        if let Some(change) = event.disk_change() {
+            return Some(self.loss(trail, event, change, cause));
+        }
+        let (_, change) = event.store()?;
+        let at = event.at();
+        let (kind, predicate) = match event.update() {
+            Some(UpdateKind::Expire) => ("expiry", format!("deleted it at {at} because it had expired")),
+            Some(UpdateKind::DeleteHint) => {
+                ("delivery", format!("deleted it at {at} together with the last hint"))
+            }
+            Some(UpdateKind::Drop) if change.before.is_deleted() => {
+                ("reaping", format!("reaped the tombstone that represented it at {at}"))
+            }
+            Some(UpdateKind::Drop) => ("handoff", format!("dropped it at {at} in a handoff to the homes")),
+            _ => {
+                ("replacement", format!("kept {} instead of {} at {at}", change.after.names(), subject.name))
+            }
+        };
+        cause.note(kind);
+        Some(predicate)
+    }
+
+    fn loss(&self, trail: &Trail, event: &Event, change: &DiskChange, cause: &mut Cause) -> String {
+        let node = event.lane;
+        let at = event.at();
+        let last = |is_wanted: fn(&Fault) -> bool| {
+            trail
+                .before(event)
+                .find(|step| step.fault().is_some_and(|fault| is_wanted(fault) && hits(fault, node)))
+        };
+        let Some(fault) = trail.fault_behind(event) else {
+            return match change.occasion {
+                Occasion::StartOver => {
+                    format!(
+                        "started over with an empty disk at {at}{}",
+                        cause.blame_with(", after", last(brings_old_data))
+                    )
+                }
+                Occasion::Stop { .. } => {
+                    let fault =
+                        last(|fault| matches!(fault, Fault::SyncErrors { .. } | Fault::DiskFull { .. }));
+                    let during =
+                        cause.blame_with(" during", fault.filter(|fault| fault.lasts_at(event.at_ns)));
+                    format!("had not synced it yet, and stopped at {at}{during}")
+                }
+                Occasion::Destruction => {
+                    format!("ceased to exist at {at}{}", cause.blame_with(", after", last(destroys)))
+                }
+                _ => format!(
+                    "started without it at {at}{}",
+                    cause.blame_with(", after", last(brings_old_data))
+                ),
+            };
+        };
+        let is_plain_stop = matches!(
+            fault.fault(),
+            Some(Fault::Crash { .. } | Fault::PowerCut { .. } | Fault::Kill { .. } | Fault::Restart { .. })
+        );
+        let name = cause.blame(fault);
+        let during_custody = |step: &&Event| step.ends_ns() > self.arrival.at_ns;
+        match change.occasion {
+            Occasion::Stop { was_synced } if is_plain_stop => {
+                let lie = last(|fault| matches!(fault, Fault::LyingSync { .. })).filter(during_custody);
+                if let Some(lie) = lie.filter(|_| was_synced) {
+                    return format!(
+                        "had only pretended to sync it during {}, and lost it due to {name}",
+                        cause.blame(lie)
+                    );
+                }
+                let stall = last(|fault| matches!(fault, Fault::DiskStall { .. }))
+                    .filter(|stall| stall.lasts_at(event.at_ns));
+                format!(
+                    "had not synced it yet{}, and lost it due to {name}",
+                    cause.blame_with(" because of", stall)
+                )
+            }
+            _ => format!("lost it due to {name}"),
+        }
+    }
+}
+
+fn brings_old_data(fault: &Fault) -> bool {
+    matches!(
+        fault,
+        Fault::RestoreDisk { .. }
+            | Fault::StartCopy { .. }
+            | Fault::CopyBeside { .. }
+            | Fault::RollBack { .. }
+            | Fault::DamageDisk { .. }
+            | Fault::LyingSync { .. }
+    )
+}
+
+pub fn destroys(fault: &Fault) -> bool {
+    matches!(fault, Fault::Remove { .. } | Fault::Replace { .. } | Fault::Cancel { .. })
+}
+
+/// Groups the nodes that share a predicate: `n1 and n2 lost it; n3 dropped it`. Every predicate must
+/// therefore work with both a singular and a plural subject.
+pub fn clauses(predicates: impl IntoIterator<Item = (Lane, String)>) -> String {
+    let mut groups: Vec<(Vec<Lane>, String)> = Vec::new();
+    for (node, predicate) in predicates {
+        match groups.iter_mut().find(|(_, other)| *other == predicate) {
+            Some((nodes, _)) => nodes.push(node),
+            None => groups.push((vec![node], predicate)),
+        }
+    }
+    join(groups.iter().map(|(nodes, predicate)| format!("{} {predicate}", and(nodes))), "; ")
+}

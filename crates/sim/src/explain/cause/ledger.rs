@@ -1,0 +1,109 @@
+//! Rules for ledger entries. The ledger's requests do not appear in a recording.
+
+use cartwheel_check::{Violation, ViolationKind};
+
+use super::custody::Subject;
+use super::trail::{Event, Trail};
+use super::{Cause, deletes, missing_copies, obstacles};
+use crate::trace::fields::UpdateKind;
+use crate::util::words::and;
+use crate::workload::entries::{DOUBLED, entry};
+
+pub fn wrong_entry(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let number = violation.entry?;
+    let subject = Subject::of_entry(trail, number)?;
+    let first = subject.coordination;
+    cause.tell(
+        first,
+        format!(
+            "In the end, {} of {} {}; {} had first stored it at {}",
+            subject.name,
+            trail.key(),
+            violation.detail,
+            first.lane,
+            first.at()
+        ),
+    );
+    let end = trail.moment(violation);
+    match violation.kind {
+        ViolationKind::Lost => missing_copies::fate(trail, &subject, end, cause),
+        ViolationKind::Returned => returned(trail, &subject, end, cause),
+        _ => counted_twice(trail, &subject, number, cause),
+    }
+}
+
+fn returned<'a>(trail: &'a Trail, subject: &Subject<'a>, end: &'a Event, cause: &mut Cause) -> Option<()> {
+    let (removal, _) = trail.stores().rfind(|(event, change)| {
+        event.update() == Some(UpdateKind::Coordinate)
+            && subject.is_in(&change.before)
+            && !subject.is_in(&change.after)
+    })?;
+    cause.tell(removal, format!("{} coordinated a write that removed it at {}", removal.lane, removal.at()));
+    let is_reaping = |event: &&Event| {
+        event.store().is_some_and(|(_, change)| change.before.is_deleted() && change.after.is_empty())
+    };
+    if let Some(reaping) = trail.after(removal).find(is_reaping) {
+        cause.note("reaping");
+        cause.tell(reaping, format!("{} reaped the tombstone at {}", reaping.lane, reaping.at()));
+    }
+    // Trace the entry back from a node that has it to the copy from which it spread again.
+    let holders = subject.holders(trail, end);
+    let mut arrival = subject.copies(trail, end)[holders.first()?].arrival;
+    let mut way = String::new();
+    while arrival.index > removal.index
+        && let Some((received, message)) = arrival.store().and_then(|store| trail.source(store))
+        && let Some(copy) = subject.copies(trail, received).get(&message.from)
+    {
+        way = format!(
+            ", and passed it on to {} at {} ({})",
+            arrival.lane,
+            arrival.at(),
+            deletes::purpose(received)
+        );
+        arrival = copy.arrival;
+    }
+    let origin = match trail.fault_behind(arrival) {
+        Some(fault) => format!("regained {} due to {}", subject.name, cause.blame(fault)),
+        None if arrival.index < removal.index => {
+            let obstacle = obstacles::between_nodes(trail, (removal.lane, arrival.lane), removal);
+            let reason =
+                obstacle.map(|obstacle| format!(" (it {})", obstacle.predicate(cause))).unwrap_or_default();
+            format!("had held {} since {} and kept it after that write{reason}", subject.name, arrival.at())
+        }
+        None if arrival.update() == Some(UpdateKind::Coordinate) => {
+            format!("coordinated the write of the entry again at {}", arrival.at())
+        }
+        None if arrival.store().is_some() => {
+            format!("stored the entry again at {}, from an import or its own repair", arrival.at())
+        }
+        None => format!("found the entry on its disk again at {}", arrival.at()),
+    };
+    cause.tell(arrival, format!("{} {origin}{way}", arrival.lane));
+    Some(())
+}
+
+fn counted_twice(trail: &Trail, subject: &Subject<'_>, number: u8, cause: &mut Cause) -> Option<()> {
+    let doubled = (3 * entry(number)) & DOUBLED;
+    let (event, change) = trail.stores().find(|(_, change)| change.after.entries() & doubled != 0)?;
+    let is_repetition = |step: &&Event| {
+        step.request == subject.coordination.request && step.dot().is_some() && step.store().is_some()
+    };
+    let repetitions = trail.events[..=event.index].iter().filter(is_repetition);
+    let places: Vec<String> = repetitions.map(|step| format!("{} at {}", step.lane, step.at())).collect();
+    if places.len() > 1 {
+        cause.note("repeated request");
+        cause.tell(event, format!("Its request was coordinated by {}", and(places)));
+    }
+    let action = match trail.source((event, change)) {
+        Some((_, message)) if event.update() == Some(UpdateKind::Merge) => {
+            format!("merged the copy of {}", message.from)
+        }
+        _ if event.update() == Some(UpdateKind::Coordinate) => "coordinated an increment".into(),
+        _ => "merged an import or a repair".into(),
+    };
+    cause.tell(
+        event,
+        format!("{} was the first to count it twice, when it {action} at {}", event.lane, event.at()),
+    );
+    Some(())
+}

@@ -1,0 +1,57 @@
+//! The rule for a listing with a missing or an extra key.
+
+use cartwheel_check::Violation;
+
+use super::Cause;
+use super::trail::{Event, Trail, lane};
+use crate::trace::MessageKind;
+use crate::trace::fields::UpdateKind;
+use crate::util::words::seconds;
+
+pub fn wrong(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let node = lane(violation.node?);
+    let end = trail.moment(violation);
+    let at = seconds(violation.at_ns?);
+    cause.add(
+        trail.nearest(violation),
+        format!("The listing that {node} finished at {at} {}", violation.detail),
+    );
+    let partition = trail.partition()?;
+    let is_request =
+        |event: &&Event| event.lane == node && event.sends(MessageKind::List) && event.lists(partition);
+    let request = trail.before(end).find(is_request);
+    let asked = request.and_then(Event::peer).unwrap_or(node);
+    let arrival = request.map_or(end, |request| trail.arrival(request, end).unwrap_or(request));
+    let role = if trail.homes_at(arrival).contains(&asked) { "a home" } else { "not a home" };
+    let key = trail.key();
+    let source = match request {
+        Some(request) => format!("last asked {asked} ({role} of the key) at {}", request.at()),
+        None => format!("asked no other node, and was itself {role} of the key"),
+    };
+    cause.add(
+        request.or_else(|| trail.nearest(violation)),
+        format!("A listing reads each partition from one node; for the partition of {key}, {node} {source}"),
+    );
+    let Some(last) = trail.before(arrival).find(|event| event.lane == asked && event.state().is_some())
+    else {
+        cause.tell(arrival, format!("{asked} had never stored {key}"));
+        return Some(());
+    };
+    let through = cause.blame_with(", due to", trail.fault_behind(last));
+    cause.tell(
+        last,
+        format!("{asked} had held {} for the key since {}{through}", last.state()?.names(), last.at()),
+    );
+    let next = trail.after(last).find(|event| event.lane == asked && event.state().is_some());
+    if let Some(expiry) = next.filter(|event| event.update() == Some(UpdateKind::Expire)) {
+        cause.note("expiry");
+        cause.tell(
+            expiry,
+            format!(
+                "That value had a time to live, and {asked} did not delete it as expired until {}",
+                expiry.at()
+            ),
+        );
+    }
+    Some(())
+}

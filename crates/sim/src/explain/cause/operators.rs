@@ -1,0 +1,71 @@
+//! The rule for a node that keeps refusing an operator's request.
+
+use cartwheel_core::AdminOp;
+use cartwheel_core::membership::PlanError;
+
+use super::custody::destroys;
+use super::trail::{Event, Trail, hits};
+use super::{Cause, members, obstacles};
+use crate::scenario::faults::Fault;
+use crate::trace::Lane;
+use crate::trace::recording::StepKind;
+
+/// Explains the refusal of the last operator request after `faults_end`. Adds nothing if that request was not
+/// refused.
+pub fn refusal(trail: &Trail, faults_end: &Event, cause: &mut Cause) -> Option<()> {
+    let reply = trail.after(faults_end).rfind(|event| event.what == StepKind::Operator)?;
+    let error = reply.refusal()?;
+    let command = trail.before(reply).filter(|event| event.lane == reply.lane).find_map(Event::command)?;
+    let mut faults =
+        trail.events.iter().filter(|event| event.fault().is_some_and(|fault| asks_for(fault, command)));
+    let only = faults.next().filter(|_| faults.next().is_none());
+    let action = match command {
+        AdminOp::Stage { node, .. } => format!("stage a change of {node}"),
+        AdminOp::Commit { .. } => "commit the staged changes".into(),
+        AdminOp::StageN { n } => format!("raise N to {n}"),
+        AdminOp::Cancel { .. } => "cancel the change".into(),
+        AdminOp::Clear | AdminOp::Plan => "change the plan".into(),
+        _ => "change properties".into(),
+    };
+    let purpose = cause.blame_with(" for", only);
+    cause.note("operator");
+    cause.tell(
+        reply,
+        format!(
+            "At {}, {} still refused to {action}, which an operator kept requesting{purpose}: {error}",
+            reply.at(),
+            reply.lane
+        ),
+    );
+    let PlanError::UnknownNode(unknown) = error else { return Some(()) };
+    let unknown = Lane::of(*unknown);
+    let last = trail.before(faults_end).next()?;
+    if let Some(end) = trail
+        .fault(.., |fault| destroys(fault) && hits(fault, unknown))
+        .filter(|_| trail.down_at(reply, unknown).is_some())
+    {
+        let name = cause.blame(end);
+        cause.tell(end, format!("{unknown} had ceased to exist due to {name}"));
+    } else if let Some(obstacle) = obstacles::between_nodes(trail, (reply.lane, unknown), last) {
+        let predicate = obstacle.predicate(cause);
+        cause.tell(obstacle.event, format!("Before the faults ended, {unknown} {predicate}"));
+    } else if !trail.events.iter().any(|event| event.lane == unknown && event.what == StepKind::Up) {
+        cause.say(format!("No join or replacement had started {unknown}"));
+    }
+    Some(())
+}
+
+/// Returns whether an operator who is carrying out `fault` might send `command`.
+fn asks_for(fault: &Fault, command: &AdminOp) -> bool {
+    match command {
+        AdminOp::Stage { node, .. } => {
+            members::changes_members(fault)
+                && fault.nodes().first().is_some_and(|first| u64::from(*first) == node.0)
+        }
+        AdminOp::StageN { .. } => matches!(fault, Fault::RaiseN { .. }),
+        AdminOp::Cancel { .. } => matches!(fault, Fault::Cancel { .. }),
+        AdminOp::Clear | AdminOp::Plan | AdminOp::Commit { .. } => members::changes_members(fault),
+        AdminOp::SetProps { .. } | AdminOp::ResetProps { .. } => members::sets_props(fault),
+        _ => matches!(fault, Fault::SetType { .. }),
+    }
+}

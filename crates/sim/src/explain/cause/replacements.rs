@@ -1,0 +1,170 @@
+//! Rules for a write that a node discarded in favour of a version whose writer had not read it.
+
+use cartwheel_check::WriteId;
+
+use super::custody::Subject;
+use super::dots::{DOT, VECTOR_CLOCK, reused_dot};
+use super::trail::{Event, Store, Trail};
+use super::{Cause, clocks, settings, stale_reads};
+use crate::trace::MessageKind;
+use crate::trace::record_change::{Reason, Replacement};
+use crate::world::clock::since_epoch;
+
+pub const LAST_WRITE_WINS: &str = "last-write-wins";
+
+/// Explains why a node wrongly discarded `write`. Adds nothing if none did.
+pub fn replaced(trail: &Trail, write: WriteId, cause: &mut Cause) -> Option<()> {
+    let (store, drop) = wrong_drop(trail, write)?;
+    let victim = if drop.old == write {
+        write.to_string()
+    } else {
+        format!("{}, a later version that contains {write},", drop.old)
+    };
+    let opening = format!("{} discarded {victim} at {}", store.0.lane, store.0.at());
+    match drop.reason {
+        Reason::Time => by_clock(trail, store, &opening, drop, cause),
+        _ => by_vector_clock(trail, store, &opening, drop, cause),
+    }
+}
+
+/// Returns the first time `write` was discarded for a version whose writer had not read it. If the writer had
+/// read it, the search continues with that version.
+pub fn wrong_drop(trail: &Trail, mut write: WriteId) -> Option<(Store<'_>, Replacement)> {
+    let drops: Vec<_> = trail
+        .stores()
+        .flat_map(|store| store.1.replacements.iter().map(move |drop| (store, *drop)))
+        .collect();
+    loop {
+        let mut of_write = drops.iter().filter(|(_, drop)| drop.old == write);
+        if let Some(found) = of_write.clone().find(|(_, drop)| !drop.is_justified) {
+            return Some(*found);
+        }
+        write = of_write.find(|(_, drop)| drop.new > write)?.1.new;
+    }
+}
+
+fn by_vector_clock(
+    trail: &Trail,
+    (event, _): Store<'_>,
+    opening: &str,
+    drop: Replacement,
+    cause: &mut Cause,
+) -> Option<()> {
+    let Replacement { old, new, .. } = drop;
+    let why = match drop.reason {
+        Reason::SameDot => {
+            format!("as a duplicate of {new}, although they are different writes: both have the same {DOT}")
+        }
+        _ => format!(
+            "as superseded by {new}, whose writer had never read it: the {DOT} of {old} is in the {VECTOR_CLOCK} of {new}"
+        ),
+    };
+    cause.note("vector clock");
+    cause.tell(event, format!("{opening} {why}"));
+    let dot = trail.coordination(old)?.1.dot;
+    let mut of_actor =
+        trail.coordinations().map(|(_, issued)| issued.dot).filter(|other| other.actor == dot.actor);
+    let is_reused = reused_dot(trail, dot, "That dot", cause).is_some()
+        || of_actor.any(|dot| reused_dot(trail, dot, "A dot of the same actor", cause).is_some());
+    if is_reused {
+        return Some(());
+    }
+    let ((coordinator, change), issued) = trail.coordination(new)?;
+    let setting = settings::one_value(trail, coordinator);
+    if setting.is_some() || !change.keeps_siblings {
+        let since = cause.blame_with(", as set by", setting);
+        cause.tell(
+            setting.unwrap_or(coordinator),
+            format!("The bucket keeps only one value{since}, so a write also replaces versions that its client has not seen: a known limit"),
+        );
+        return concurrency(trail, drop, cause);
+    }
+    let put = trail.put(new)?;
+    let node = coordinator.lane;
+    let at = coordinator.at();
+    if issued.context.contains(dot) {
+        cause.tell(
+            put,
+            format!(
+                "Client {} sent {new} at {} with a context that already covered {old}",
+                put.lane,
+                put.at()
+            ),
+        );
+    } else {
+        cause.tell(
+            coordinator,
+            format!("{node} coordinated {new} at {at}, and the context of its client did not cover {old}"),
+        );
+    }
+    None
+}
+
+fn by_clock(
+    trail: &Trail,
+    (event, change): Store<'_>,
+    opening: &str,
+    drop: Replacement,
+    cause: &mut Cause,
+) -> Option<()> {
+    let Replacement { old, new, .. } = drop;
+    let stamp = |write| {
+        let states = [&change.before, &change.incoming, &change.after];
+        let stored = states.iter().find_map(|state| state.version(write)).map(|version| version.written_at);
+        stored.or_else(|| Some(change.issued.as_ref().filter(|issued| issued.write == write)?.written_at))
+    };
+    let kept = (new, stamp(new)?);
+    let lost = (old, stamp(old)?);
+    let stamps = match [kept.1, lost.1].map(since_epoch) {
+        [kept, lost] if kept == lost => {
+            format!("both have the timestamp {kept}, so their dots broke the tie")
+        }
+        [kept, lost] => format!("{new} has the timestamp {kept}, and {old} has {lost}"),
+    };
+    let since = cause.blame_with(", as set by", settings::one_value(trail, event));
+    cause.note(LAST_WRITE_WINS);
+    cause.tell(
+        event,
+        format!("{opening} and kept {new}, because the bucket keeps only the version with the latest timestamp (last-write-wins){since}: {stamps}"),
+    );
+    clocks::wrong_order(trail, kept, lost, cause).or_else(|| concurrency(trail, drop, cause))
+}
+
+/// Explains why the writer of the winning version had not read the other write.
+fn concurrency(trail: &Trail, Replacement { old, new, .. }: Replacement, cause: &mut Cause) -> Option<()> {
+    let first = trail.put(old)?;
+    let second = trail.put(new)?;
+    let subject = Subject::of_write(trail, old)?;
+    let opening = format!(
+        "{} sent {old} at {}, and {} sent {new} at {}",
+        first.lane,
+        first.at(),
+        second.lane,
+        second.at()
+    );
+    let just_before = trail.before(second).take_while(|event| event.at_ns == second.at_ns);
+    let read = { just_before }.find(|event| {
+        event.lane == second.lane && event.receives(MessageKind::Answer) && event.dot().is_none()
+    });
+    let began = read.and_then(|read| {
+        trail.before(read).find(|event| event.sends(MessageKind::Get) && event.request == read.request)
+    });
+    let was_heard = |read: &Event| {
+        subject.holders(trail, began.unwrap_or(read)).iter().any(|node| read.by().contains(node))
+    };
+    match read.zip(began).zip(subject.acknowledgement(trail)) {
+        Some(((read, _), _)) if was_heard(read) => {
+            cause.note("hidden");
+            cause.tell(read, format!("{opening}, after a read that showed only the latest of the concurrent versions, and not {old}"));
+            Some(())
+        }
+        Some(((read, began), acknowledged)) if acknowledged.index < began.index => {
+            cause.tell(second, format!("{opening}, after a stale read that missed {old}"));
+            stale_reads::missed(trail, &subject, read, cause)
+        }
+        _ => {
+            cause.tell(second, format!("The two writes are concurrent: {opening} without having read {old}"));
+            Some(())
+        }
+    }
+}

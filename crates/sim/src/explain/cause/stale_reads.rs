@@ -1,0 +1,183 @@
+//! Rules for a get that missed an acknowledged write: why the nodes that answered did not have it, and why
+//! the nodes that had it were not part of the quorum.
+
+use cartwheel_check::Violation;
+
+use super::custody::{Subject, clauses};
+use super::obstacles::{self, Kind, Obstacle};
+use super::replacements::{self, LAST_WRITE_WINS};
+use super::trail::{Event, Trail, lane};
+use super::{Cause, missing_copies, requests, settings};
+use crate::scenario::counter::Counter;
+use crate::trace::{Lane, MessageKind};
+use crate::util::words::{and, counted};
+
+pub fn stale(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let subject = Subject::of(trail, violation)?;
+    let node = lane(violation.node?);
+    let is_match = |event: &&Event| match violation.client {
+        Some(client) => event.lane == Lane::Client(client - 1) && event.receives(MessageKind::Answer),
+        None => event.lane == node && event.sends(MessageKind::Answer) && event.dot().is_none(),
+    };
+    let answer = trail.at(violation.at_ns?).find(is_match)?;
+    let name = &subject.name;
+    let key = trail.key();
+    let at = answer.at();
+    let by = and(answer.by());
+    let earlier = match subject.acknowledgement(trail).filter(|event| event.index < answer.index) {
+        Some(ack) => {
+            cause.note(format!("W = {}", ack.by().len()));
+            format!("{} had been told at {} that {} had stored it", ack.lane, ack.at(), and(ack.by()))
+        }
+        None => "homes had acknowledged it before".into(),
+    };
+    let count =
+        violation.client.map(|_| counted(trail.report.count_of(Counter::StaleReads) as usize, "stale read"));
+    let opening =
+        count.map(|count| format!("The run has {count}, and in the first one, ")).unwrap_or_default();
+    let client = if answer.lane == node { answer.peer()? } else { answer.lane };
+    cause.tell(
+        answer,
+        format!("{opening}{client} read {key} from {by} at {at} without seeing {name}, although {earlier}"),
+    );
+    why_missed(trail, &subject, answer, cause)
+}
+
+/// Explains a get that returned an older value than an earlier request had seen.
+pub fn not_linearizable(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Option<()> {
+    let is_match = |event: &&Event| {
+        event.receives(MessageKind::Answer) && event.request.map(|request| request.0) == violation.request
+    };
+    let answer = trail.during(..=violation.at_ns.unwrap_or(u64::MAX)).rfind(is_match);
+    cause.add(answer.or_else(|| trail.nearest(violation)), &violation.sentence);
+    let Some(write) = violation.write else {
+        answer?.dots().filter(|dots| dots.len() > 1)?;
+        cause.say(
+            "The bucket keeps concurrent writes as siblings, because it does not have `last_write_wins`",
+        );
+        return Some(());
+    };
+    let subject = Subject::of_write(trail, write)?;
+    let Some(answer) = answer else { return replacements::replaced(trail, write, cause) };
+    why_missed(trail, &subject, answer, cause)?;
+    let (began, _) = requests::reads(trail, answer)?;
+    let is_partial = subject.acknowledgement(trail).is_none_or(|event| event.index > began.index);
+    if is_partial && !cause.has_step(LAST_WRITE_WINS) {
+        cause.note("unfinished put");
+        cause.tell(
+            subject.coordination,
+            format!(
+                "The put of {write} had not been acknowledged, so R + W > N does not help: a get can return a write that fewer than W \
+                 nodes have, and repairs the others only after its response"
+            ),
+        );
+    }
+    Some(())
+}
+
+fn why_missed<'a>(
+    trail: &'a Trail,
+    subject: &Subject<'a>,
+    answer: &'a Event,
+    cause: &mut Cause,
+) -> Option<()> {
+    let drop = subject.write.and_then(|write| replacements::wrong_drop(trail, write));
+    if drop.is_some_and(|((event, _), drop)| event.index < answer.index && answer.has_write(drop.new)) {
+        return replacements::replaced(trail, subject.write?, cause);
+    }
+    let (began, _) = requests::reads(trail, answer)?;
+    match subject.holders(trail, began)[..] {
+        [] => missing_copies::fate(trail, subject, began, cause),
+        _ => missed(trail, subject, answer, cause),
+    }
+}
+
+/// Explains why the response `answer` to a get does not contain the write.
+pub fn missed<'a>(
+    trail: &'a Trail,
+    subject: &Subject<'a>,
+    answer: &'a Event,
+    cause: &mut Cause,
+) -> Option<()> {
+    let sent = trail.events[..=answer.index]
+        .iter()
+        .rfind(|event| event.sends(MessageKind::Answer) && event.request == answer.request)?;
+    let (began, reads) = requests::reads(trail, sent)?;
+    let by = sent.by();
+    let homes = began.homes();
+    cause.note(format!("R = {}", by.len()));
+    let holders = subject.holders(trail, began);
+    if by.iter().any(|node| holders.contains(node)) {
+        return requests::read_quorum(trail, sent, cause);
+    }
+    let (asked_homes, fallbacks): (Vec<Lane>, Vec<Lane>) = by.iter().partition(|node| homes.contains(node));
+    missing_copies::lacking(trail, subject, &asked_homes, began, cause);
+    let unheard = |node: &Lane| {
+        let own = Obstacle { kind: Kind::Busy, event: began, fault: None };
+        let obstacle = match reads.iter().find(|event| event.peer() == Some(*node)) {
+            Some(read) => obstacles::of_message(trail, read, sent)?,
+            None if *node == sent.lane && homes.contains(node) => {
+                match obstacles::disk_error(trail, *node, began, sent) {
+                    Some(fault) => Obstacle { kind: Kind::DiskErrors, fault: Some(fault), ..own },
+                    None => obstacles::busy(trail, began, began, sent),
+                }
+            }
+            None if homes.contains(node) || !holders.iter().any(|holder| homes.contains(holder)) => {
+                Obstacle { kind: Kind::NotAsked, ..own }
+            }
+            None => return None,
+        };
+        Some((*node, obstacle))
+    };
+    let unheard: Vec<_> = holders.iter().filter_map(unheard).collect();
+    if let Some((_, first)) = unheard.first() {
+        let reasons = clauses(
+            unheard.iter().map(|(node, obstacle)| (*node, obstacle.predicate(cause))).collect::<Vec<_>>(),
+        );
+        let nodes = and(unheard.iter().map(|(node, _)| node));
+        cause.tell(
+            first.event,
+            format!(
+                "{nodes} had {}, but did not count toward the quorum of the get at {}: {reasons}",
+                subject.name, sent.lane
+            ),
+        );
+    }
+    overlap(trail, subject, sent, &fallbacks, &homes, cause);
+    settings::quorums(trail, Some(answer), cause);
+    settings::quorums(trail, subject.acknowledgement(trail), cause);
+    Some(())
+}
+
+/// Explains why the put and get quorums need not overlap, if that is the case.
+fn overlap(
+    trail: &Trail,
+    subject: &Subject<'_>,
+    answer: &Event,
+    fallbacks: &[Lane],
+    homes: &[Lane],
+    cause: &mut Cause,
+) {
+    let Some(writers) = subject.acknowledgement(trail).map(|event| event.by()) else { return };
+    let r = answer.by().len();
+    let w = writers.len();
+    let n = homes.len();
+    let of_put: Vec<&Lane> =
+        writers.iter().filter(|node| !subject.coordination.homes().contains(node)).collect();
+    let roles =
+        [(and(of_put), "put"), (and(fallbacks), "get")].into_iter().filter(|(nodes, _)| !nodes.is_empty());
+    let roles: Vec<String> = roles.map(|(nodes, request)| format!("{nodes} for the {request}")).collect();
+    if r + w <= n {
+        cause.tell(
+            answer,
+            format!(
+                "The get counted {r} and the put {w} of N = {n} nodes, so their quorums need not overlap (R + W ≤ N)"
+            ),
+        );
+    } else if !roles.is_empty() {
+        cause.note("sloppy quorum");
+        let homes = and(homes);
+        let roles = roles.join(", and ");
+        cause.tell(answer, format!("The two quorums did not overlap, because fallbacks may stand in for the homes {homes} (a sloppy quorum): {roles}"));
+    }
+}

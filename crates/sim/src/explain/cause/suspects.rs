@@ -1,0 +1,272 @@
+//! The search for the faults that a failure requires, by rerunning the scenario without each of them.
+//!
+//! Removing a fault slightly changes everything after it, so a single run can pass by chance. The conclusion
+//! therefore rests on several seeds. A fault that the chain does not mention did not affect this particular
+//! failure, so it takes more failing seeds to blame it. The number of runs depends only on the event count of
+//! the failing run, so every machine gives the same answer.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::Cause;
+use crate::scenario::Span;
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
+use crate::trace::fault_name::fault_name;
+use crate::util::words::{and, plural, seconds};
+
+/// The approximate event budget for all runs together, unless the user sets the number of seeds.
+const EVENTS_MAX: u64 = 8_000_000;
+const SEEDS_MAX: u64 = 60;
+/// Seeds run in rounds of this size until [`FAILURES_ENOUGH`] of them have failed.
+const ROUND: u64 = 20;
+const FAILURES_ENOUGH: u64 = 10;
+/// If five seeds fail with a fault and none without it, the probability that this is chance is about 1 in 30.
+const FAILURES_MIN: u64 = 5;
+const SUSPECTS_MAX: usize = 3;
+
+/// Limits on the additional runs that look for the required faults.
+#[derive(Clone, Copy)]
+pub struct Effort<'a> {
+    /// The number of seeds for each suspect, or `None` to derive it from the length of the run. 0 disables
+    /// the additional runs.
+    pub seeds: Option<u64>,
+    /// The number of threads to run seeds on.
+    pub threads: usize,
+    /// Called before each run. Once it returns `false`, the search stops and the cause gets no sentence about
+    /// faults.
+    pub may_continue: &'a (dyn Fn() -> bool + Sync),
+}
+
+/// The search for the faults that a failure requires.
+pub struct Suspects<'a> {
+    /// The failing scenario, with its seed and all of its faults listed explicitly.
+    pub scenario: &'a Scenario,
+    /// The number of events in the failing run.
+    pub events: u64,
+    /// Runs a scenario with a seed, and returns whether it fails in the same way.
+    pub fails: &'a (dyn Fn(&Scenario, u64) -> bool + Sync),
+    /// Whether the failure is a lost write. This affects only the wording.
+    pub loses_write: bool,
+    /// The limits of the search.
+    pub effort: &'a Effort<'a>,
+}
+
+pub(super) fn name(fault: &Fault) -> String {
+    format!("the fault at {} ({})", seconds(fault.at().ns()), fault_name(fault))
+}
+
+impl Suspects<'_> {
+    /// Runs the search and appends its conclusion to `cause`.
+    pub fn ask(&self, cause: &mut Cause) {
+        if let Some(text) =
+            self.sentence(&cause.faults, if cause.has_slow_disks { " besides `disk.slow`" } else { "" })
+        {
+            cause.say(text);
+        }
+    }
+
+    /// Returns the conclusion. `besides` mentions the faults that remain in every run.
+    fn sentence(&self, named: &[Fault], besides: &str) -> Option<String> {
+        let faults = &self.scenario.fault;
+        let runs = EVENTS_MAX / self.events.max(1);
+        let seeds_for = |variants: usize, runs: u64| {
+            self.effort.seeds.unwrap_or((runs / variants as u64).clamp(1, SEEDS_MAX))
+        };
+        if faults.is_empty() {
+            let (seeds, failures) =
+                self.run_seeds(std::slice::from_ref(self.scenario), seeds_for(1, runs))?;
+            return Some(format!("The run has no faults{besides}, and {}", self.share(failures[0], seeds)));
+        }
+        let calm = Scenario { fault: Vec::new(), ..self.scenario.clone() };
+        let needs_fault = self.failures(std::slice::from_ref(&calm), 0..1)? == [0];
+        let (suspects, runs) =
+            if needs_fault { self.suspects(named, runs)? } else { (Vec::new(), runs.min(ROUND / 2)) };
+        if !suspects.is_empty() {
+            let variants: Vec<Scenario> = [self.scenario.clone()]
+                .into_iter()
+                .chain(suspects.iter().map(|index| self.without(*index)))
+                .collect();
+            let (seeds, failures) = self.run_seeds(&variants, seeds_for(variants.len(), runs))?;
+            if let Some(sentence) = self.verdict(named, &suspects, seeds, &failures) {
+                return Some(sentence);
+            }
+        }
+        let (seeds, failures) = self.run_seeds(&[self.scenario.clone(), calm], seeds_for(2, runs))?;
+        let finding = match (needs_fault, named) {
+            (true, _) if suspects.is_empty() => self
+                .redundant_faults(runs)
+                .unwrap_or_else(|| "No single fault was found to be required".into()),
+            (true, _) => "Other seeds do not show which fault is required".into(),
+            (false, []) => format!("No fault{besides} is required"),
+            (false, _) => format!("This seed also fails without any fault{besides}"),
+        };
+        Some(format!(
+            "{finding}: {}; without any fault{besides}, {}",
+            self.share(failures[0], seeds),
+            count(failures[1])
+        ))
+    }
+
+    /// Returns the conclusion about `suspects`, or `None` if chance could explain the results. `failures`
+    /// holds the number of failing seeds with all faults, followed by the number without each suspect.
+    fn verdict(&self, named: &[Fault], suspects: &[usize], seeds: u64, failures: &[u64]) -> Option<String> {
+        let faults = &self.scenario.fault;
+        let all = failures[0];
+        let is_proven = |left: u64| match named {
+            [] => all >= FAILURES_MIN && left * 3 <= all,
+            _ => all >= FAILURES_ENOUGH && left == 0,
+        };
+        let results = suspects.iter().map(|index| &faults[*index]).zip(failures[1..].iter().copied());
+        let results: Vec<(&Fault, u64)> =
+            results.filter(|(fault, left)| is_named(fault, named) || is_proven(*left)).collect();
+        let share = self.share(all, seeds);
+        let left = results.iter().map(|(_, left)| *left).min()?;
+        let names: Vec<String> =
+            results.iter().filter(|result| result.1 == left).map(|(fault, _)| name(fault)).collect();
+        let without = match names.len() {
+            1 => "without that fault",
+            2 => "with either one removed",
+            _ => "with any one of them removed",
+        };
+        let is_pair = names.len() == 2 && faults.len() == 2;
+        let finding = match (and(&names), left) {
+            (names, 0) if all >= FAILURES_MIN && is_pair => {
+                format!("Both faults are required: with {names},")
+            }
+            (names, 0) if all >= FAILURES_MIN => format!("The failure requires {names}:"),
+            (names, left) if left < all => format!("The failure may be more likely with {names}:"),
+            (names, _) => format!("Other seeds do not require {names}:"),
+        };
+        Some(format!("{finding} {share}; {without}, {}", count(left)))
+    }
+
+    /// Returns the faults without which this seed passes, and the remaining run budget. Faults in the chain
+    /// are tried first.
+    fn suspects(&self, named: &[Fault], runs: u64) -> Option<(Vec<usize>, u64)> {
+        let faults = &self.scenario.fault;
+        let (mut order, others): (Vec<usize>, Vec<usize>) =
+            (0..faults.len()).rev().partition(|index| is_named(&faults[*index], named));
+        let is_tight = runs < (SUSPECTS_MAX as u64 + 1) * SEEDS_MAX / 2 && self.effort.seeds.is_none();
+        if order.is_empty() || !is_tight {
+            order.extend(others);
+        }
+        order.truncate(if is_tight { (runs as usize / 3).max(1) } else { SEEDS_MAX as usize });
+        let failures =
+            self.failures(&order.iter().map(|index| self.without(*index)).collect::<Vec<_>>(), 0..1)?;
+        let needed =
+            order.iter().zip(failures).filter(|(_, failures)| *failures == 0).map(|(index, _)| *index);
+        let mut needed: Vec<usize> =
+            needed.take(if is_tight { 1 } else { SUSPECTS_MAX.max(named.len()) }).collect();
+        needed.sort_unstable();
+        Some((needed, runs.saturating_sub(order.len() as u64)))
+    }
+
+    /// Looks for two different sets of faults, each of which is enough to make this seed fail.
+    fn redundant_faults(&self, runs: u64) -> Option<String> {
+        let all = &self.scenario.fault;
+        if 3 * all.len() as u64 > runs.min(2 * SEEDS_MAX) {
+            return None;
+        }
+        let first = self.sufficient_part(all.clone())?;
+        let second = first.iter().find_map(|needed| {
+            self.sufficient_part(all.iter().filter(|fault| *fault != needed).cloned().collect())
+        })?;
+        let [first, second] = [first, second].map(|faults| and(faults.iter().map(name)));
+        Some(format!(
+            "No single fault is required, because this seed fails with only {first}, and also with only {second}"
+        ))
+    }
+
+    /// Removes faults as long as this seed keeps failing. Returns `None` if it does not fail with all of
+    /// `faults`.
+    fn sufficient_part(&self, mut faults: Vec<Fault>) -> Option<Vec<Fault>> {
+        let fails = |faults: &[Fault]| {
+            let variant = Scenario { fault: faults.to_vec(), ..self.scenario.clone() };
+            Some(variant.check().is_ok() && self.failures(&[variant], 0..1)? == [1])
+        };
+        if !fails(&faults)? {
+            return None;
+        }
+        for index in (0..faults.len()).rev() {
+            let fault = faults.remove(index);
+            if !fails(&faults)? {
+                faults.insert(index, fault);
+            }
+        }
+        Some(faults)
+    }
+
+    fn without(&self, index: usize) -> Scenario {
+        let mut scenario = self.scenario.clone();
+        scenario.fault.remove(index);
+        scenario
+    }
+
+    /// Returns the number of seeds that were run, and the number of failures of each variant.
+    fn run_seeds(&self, variants: &[Scenario], seeds_max: u64) -> Option<(u64, Vec<u64>)> {
+        let mut seeds = 0;
+        let mut sums = vec![0; variants.len()];
+        while seeds < seeds_max && (sums[0] < FAILURES_ENOUGH || self.effort.seeds.is_some()) {
+            let end = seeds_max.min(seeds + ROUND);
+            sums.iter_mut().zip(self.failures(variants, seeds..end)?).for_each(|(sum, more)| *sum += more);
+            seeds = end;
+        }
+        Some((seeds, sums))
+    }
+
+    /// Counts the failures of each variant. `seeds` are offsets from the failing run's seed. An invalid
+    /// variant counts as failing, so that the fault it lacks is not blamed.
+    fn failures(&self, variants: &[Scenario], seeds: std::ops::Range<u64>) -> Option<Vec<u64>> {
+        let jobs = Mutex::new(seeds.flat_map(|seed| (0..variants.len()).map(move |variant| (seed, variant))));
+        let sums: Vec<AtomicU64> = variants.iter().map(|_| AtomicU64::new(0)).collect();
+        let next = || jobs.lock().expect("no thread has panicked with the lock").next();
+        let work = || {
+            for (seed, index) in std::iter::from_fn(next).take_while(|_| (self.effort.may_continue)()) {
+                let variant = &variants[index];
+                let seed = self.scenario.seed.unwrap_or(1).wrapping_add(seed);
+                let is_invalid = variant.check().is_err() && self.scenario.check().is_ok();
+                sums[index].fetch_add((is_invalid || (self.fails)(variant, seed)).into(), Ordering::Relaxed);
+            }
+        };
+        std::thread::scope(|scope| {
+            (1..self.effort.threads).for_each(|_| _ = scope.spawn(work));
+            work();
+        });
+        (self.effort.may_continue)().then(|| sums.into_iter().map(AtomicU64::into_inner).collect())
+    }
+
+    fn share(&self, failures: u64, seeds: u64) -> String {
+        let verb = match (self.loses_write, failures) {
+            (true, 1) => "loses a write",
+            (true, _) => "lose a write",
+            (false, 1) => "fails in this way",
+            (false, _) => "fail in this way",
+        };
+        format!("{failures} of {} {verb}", plural(seeds, "seed", "seeds"))
+    }
+}
+
+/// Returns whether the chain mentions `listed`. For a compound fault, it mentions the individual crashes,
+/// partitions and restarts.
+fn is_named(listed: &Fault, named: &[Fault]) -> bool {
+    named.iter().any(|part| {
+        let is_within =
+            |at: &Span, lasts: &Span| (at.ns()..at.ns().saturating_add(lasts.ns())).contains(&part.at().ns());
+        match (listed, part) {
+            (Fault::CrashLoop { at, lasts, .. }, Fault::Crash { .. })
+            | (Fault::Flapping { at, lasts, .. }, Fault::Partition { .. }) => {
+                is_within(at, lasts) && listed.nodes() == part.nodes()
+            }
+            (Fault::RollingRestart { at, .. }, Fault::Restart { .. }) => *at <= part.at(),
+            (Fault::After { at, then, .. }, _) => {
+                *at <= part.at() && then.iter().any(|fault| fault.clone().struck_at(part.at()) == *part)
+            }
+            _ => listed == part,
+        }
+    })
+}
+
+fn count(failures: u64) -> String {
+    if failures == 0 { "none do".into() } else { plural(failures, "does", "do") }
+}

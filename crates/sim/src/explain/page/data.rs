@@ -1,0 +1,300 @@
+//! The events in the format that `run.js` reads. A run can have 200,000 events, so they are stored in columns
+//! that compress well: strings are indexes into tables, and times are deltas in microseconds.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::hash::Hash;
+
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Ring;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::clocks::Clocks;
+use crate::trace::fields::Field;
+use crate::trace::recording::{Detail, StepKind};
+use crate::trace::{Lane, MessageKind, MessageOutcome, MessagePurpose, Recording, Step, request_name};
+use crate::util::node_index::NodeIndex;
+use crate::util::words::join;
+
+/// The number of fallbacks that the ring view shows for a key.
+const FALLBACKS_MAX: usize = 4;
+/// Runs with more requests show no vector clocks, which would only make their pages larger.
+const CLOCKED_REQUESTS_MAX: usize = 100;
+
+/// A table stored as named columns. A missing value is -1.
+struct Columns<const N: usize>([&'static str; N], [Vec<i64>; N]);
+
+impl<const N: usize> Columns<N> {
+    fn of(names: [&'static str; N], rows: impl Iterator<Item = [i64; N]>) -> Self {
+        let mut columns = [const { Vec::new() }; N];
+        rows.for_each(|row| columns.iter_mut().zip(row).for_each(|(column, cell)| column.push(cell)));
+        Self(names, columns)
+    }
+}
+
+impl<const N: usize> Serialize for Columns<N> {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_map(self.0.iter().zip(&self.1))
+    }
+}
+
+/// An interner that numbers items in order of first appearance.
+struct Table<T> {
+    items: Vec<T>,
+    numbers: rustc_hash::FxHashMap<T, i64>,
+}
+
+impl<T: Clone + Eq + Hash> Table<T> {
+    fn new() -> Self {
+        Self { items: Vec::new(), numbers: rustc_hash::FxHashMap::default() }
+    }
+
+    fn number(&mut self, item: T) -> i64 {
+        *self.numbers.entry(item).or_insert_with_key(|item| {
+            self.items.push(item.clone());
+            self.items.len() as i64 - 1
+        })
+    }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Events<'a> {
+    #[serde(flatten)]
+    frame: Value,
+    messages: Columns<9>,
+    steps: Columns<3>,
+    /// One row for each step that has no message.
+    notes: Columns<7>,
+    requests: Columns<4>,
+    kinds: Vec<&'static str>,
+    whats: Vec<&'static str>,
+    texts: Vec<Cow<'a, str>>,
+    keys: Vec<String>,
+    key_sets: Vec<Vec<i64>>,
+    rings: Vec<Value>,
+}
+
+fn us(ns: u64) -> i64 {
+    (ns / 1_000) as i64
+}
+
+/// Returns the difference between `value` and `last`, and updates `last`.
+fn step_from(last: &mut i64, value: i64) -> i64 {
+    value - std::mem::replace(last, value)
+}
+
+pub fn json(recording: &Recording) -> String {
+    let mut kinds = Table::new();
+    let mut whats = Table::new();
+    let mut texts = Table::new();
+    let mut key_sets = Table::<&[Key]>::new();
+    let lane = |lane| lane_number(recording, lane);
+    let requests: BTreeMap<_, _> = recording.requests.iter().map(|trace| trace.request).zip(0..).collect();
+    let mut sent = 0;
+    let messages = recording.messages.iter().map(|message| {
+        let (fate, took) = match message.outcome {
+            MessageOutcome::UnderWay(_) => (0, 0),
+            MessageOutcome::Lost => (1, 0),
+            MessageOutcome::Heard(at) => (2, us(at) - us(message.sent_ns)),
+            MessageOutcome::Unheard(at) => (3, us(at) - us(message.sent_ns)),
+        };
+        let text = if message.copy_of.is_some() {
+            format!("{} (a second copy)", message.text).into()
+        } else {
+            (&message.text).into()
+        };
+        let request = message.request.and_then(|request| requests.get(&request)).map_or(-1, |number| *number);
+        let kind = kinds.number(message.kind.name()) * 8 + message.purpose as i64;
+        [
+            lane(message.from),
+            lane(message.to),
+            kind,
+            key_sets.number(&message.keys),
+            texts.number(text),
+            step_from(&mut sent, us(message.sent_ns)),
+            took,
+            fate,
+            request,
+        ]
+    });
+    let messages =
+        Columns::of(["from", "to", "kind", "keys", "text", "sent", "took", "fate", "request"], messages);
+    let shown = || (1..).zip(&recording.steps).filter(|(_, step)| !step.what.is_noise());
+    let steps = step_columns(shown(), &mut whats);
+    let notes = note_columns(recording, &mut texts, &mut key_sets);
+    let mut began = 0;
+    let requests = recording.requests.iter().map(|trace| {
+        let took = us(trace.ended_ns().unwrap_or(recording.end_ns)) - us(trace.began_ns);
+        let keys = key_sets.number(std::slice::from_ref(&trace.key));
+        [keys, step_from(&mut began, us(trace.began_ns)), took, trace.has_succeeded().map_or(-1, i64::from)]
+    });
+    let requests = Columns::of(["keys", "began", "took", "ok"], requests);
+    let mut keys = Table::new();
+    let key_sets =
+        key_sets.items.iter().map(|set| set.iter().map(|key| keys.number(key)).collect()).collect();
+    let events = Events {
+        frame: frame(recording),
+        messages,
+        steps,
+        notes,
+        requests,
+        kinds: kinds.items,
+        whats: whats.items,
+        texts: texts.items,
+        key_sets,
+        rings: recording.rings.iter().map(|(ns, table)| ring(*ns, table, recording.n, &keys.items)).collect(),
+        keys: keys.items.iter().map(ToString::to_string).collect(),
+    };
+    serde_json::to_string(&events).expect("events consist of JSON's types")
+}
+
+fn note_columns<'a>(
+    recording: &'a Recording,
+    texts: &mut Table<Cow<'a, str>>,
+    key_sets: &mut Table<&'a [Key]>,
+) -> Columns<7> {
+    let mut at = 0;
+    let mut clocks = (recording.requests.len() <= CLOCKED_REQUESTS_MAX).then(Clocks::default);
+    let notes = recording.steps.iter().filter(|step| !step.what.is_noise() && step.message.is_none());
+    let rows = notes.map(|step| {
+        let siblings = step.held.map_or(-1, |held| held.siblings.into());
+        let holds = holds(step).map_or(-1, |text| texts.number(text.into()));
+        let clocks = clocks.as_mut().and_then(|clocks| clocks.after(step));
+        let clocks = clocks.map_or(-1, |text| texts.number(text.into()));
+        let text = texts.number((&step.text).into());
+        let keys = key_sets.number(&step.keys);
+        let lane = lane_number(recording, step.lane);
+        [step_from(&mut at, us(step.at_ns)), lane, keys, text, siblings, holds, clocks]
+    });
+    Columns::of(["at", "lane", "keys", "text", "siblings", "holds", "clocks"], rows)
+}
+
+fn step_columns<'a>(
+    steps: impl Iterator<Item = (i64, &'a Step)>,
+    whats: &mut Table<&'static str>,
+) -> Columns<3> {
+    let mut seq = 0;
+    let mut message = 0;
+    let rows = steps.map(|(number, step)| {
+        let back = step.message.map_or(0, |index| {
+            let back = message - index as i64;
+            message = message.max(index as i64);
+            back
+        });
+        [
+            step_from(&mut seq, number),
+            whats.number(step.what.name()) * 2 + i64::from(step.message.is_some()),
+            back,
+        ]
+    });
+    Columns::of(["seq", "what", "back"], rows)
+}
+
+/// Returns the index of a lane: nodes first, then clients, then the world.
+fn lane_number(recording: &Recording, lane: Lane) -> i64 {
+    i64::from(match lane {
+        Lane::Node(node) => node,
+        Lane::Client(client) => recording.nodes + client,
+        Lane::World => recording.nodes + recording.clients,
+    })
+}
+
+fn holds(step: &Step) -> Option<String> {
+    let Detail::Record(change) = step.detail.as_deref()? else { return None };
+    let hints = if change.hints.is_empty() { "" } else { ", hint for " };
+    Some(format!("{}{hints}{}", change.after.names(), join(&change.hints, " ")))
+}
+
+fn lanes_of(nodes: &[u32]) -> Vec<u32> {
+    nodes.iter().map(|number| NodeIndex::from_number(*number).index()).collect()
+}
+
+/// Returns the indexes of the messages of each Merkle exchange that has found differing keys. Most exchanges
+/// find none.
+fn useful_exchanges(recording: &Recording) -> Vec<Vec<usize>> {
+    let mut running: BTreeMap<(i64, i64), (Option<u32>, Vec<usize>)> = BTreeMap::new();
+    let mut useful = Vec::new();
+    for (index, message) in recording.messages.iter().enumerate() {
+        let from = lane_number(recording, message.from);
+        let to = lane_number(recording, message.to);
+        match message.kind {
+            MessageKind::Compare | MessageKind::Keys => {
+                let partition = message.fields.iter().find_map(|field| match field {
+                    Field::Partition(partition) => Some(partition.0),
+                    _ => None,
+                });
+                let (current, messages) = running.entry((from, to)).or_default();
+                if std::mem::replace(current, partition) != partition {
+                    messages.clear();
+                }
+                messages.push(index);
+            }
+            MessageKind::Differ if message.fields.iter().any(|field| matches!(field, Field::Count(0))) => {
+                running.remove(&(to, from));
+            }
+            MessageKind::Differ => running.entry((to, from)).or_default().1.push(index),
+            MessageKind::KeysDiffer => {
+                let (_, mut messages) = running.remove(&(to, from)).unwrap_or_default();
+                messages.push(index);
+                useful.extend((!message.keys.is_empty()).then_some(messages));
+            }
+            _ => {}
+        }
+    }
+    useful
+}
+
+fn frame(recording: &Recording) -> Value {
+    let lanes = (0..recording.nodes)
+        .map(Lane::Node)
+        .chain((0..recording.clients).map(Lane::Client))
+        .chain([Lane::World]);
+    let events =
+        (1..).zip(&recording.steps).filter(|(_, step)| step.what == StepKind::Fault).map(|(seq, _)| seq);
+    let faults = recording.faults.iter().zip(events).map(|(fault, seq): (_, u64)| {
+        let cuts = Value::from_iter(fault.cuts.iter().map(|groups| json!([lanes_of(&groups[0]), lanes_of(&groups[1])])));
+        let nodes = lanes_of(&fault.nodes);
+        json!({ "name": fault.name, "text": fault.text, "at": us(fault.at_ns), "until": us(fault.until_ns), "nodes": nodes, "cuts": cuts, "seq": seq })
+    });
+    let downs = recording
+        .downs
+        .iter()
+        .map(|down| json!([down.node, us(down.from_ns), us(down.until_ns.unwrap_or(recording.end_ns))]));
+    let samples = recording
+        .samples
+        .iter()
+        .map(|sample| json!([us(sample.at_ns), sample.hints.iter().sum::<u32>(), sample.siblings_max]));
+    json!({
+        "begin": us(recording.begin_ns),
+        "end": us(recording.end_ns),
+        "peace": recording.peace_ns.map_or(-1, us),
+        "nodes": recording.nodes,
+        "lanes": Value::from_iter(lanes.map(|lane| recording.lane_name(lane))),
+        "talks": Value::from_iter(MessagePurpose::ALL.iter().map(|purpose| purpose.name())),
+        "faults": Value::from_iter(faults),
+        "exchanges": useful_exchanges(recording),
+        "downs": Value::from_iter(downs),
+        "samples": Value::from_iter(samples),
+        "names": Value::from_iter(recording.requests.iter().map(|trace| request_name(trace.request))),
+    })
+}
+
+fn ring(at_ns: u64, ring: &Ring, n: u8, keys: &[&Key]) -> Value {
+    let lanes =
+        |nodes: &[NodeId]| Value::from_iter(nodes.iter().map(|node| NodeIndex::from_id(*node).index()));
+    let partitions: Vec<_> = keys.iter().map(|key| ring.partition(key.token())).collect();
+    let mut lists = BTreeMap::new();
+    for partition in &partitions {
+        lists.entry(partition.0).or_insert_with(|| {
+            let placement = ring.partition_placement(*partition, n);
+            let homes = placement.homes();
+            let fallbacks = placement.list.fallbacks().iter().copied().filter(|node| !homes.contains(node));
+            json!({ "homes": lanes(&homes), "fallbacks": lanes(&Vec::from_iter(fallbacks.take(FALLBACKS_MAX))) })
+        });
+    }
+    let partitions = Value::from_iter(partitions.iter().map(|partition| partition.0));
+    json!({ "at": us(at_ns), "owners": lanes(ring.owners()), "partitions": partitions, "lists": lists })
+}

@@ -1,0 +1,138 @@
+//! The one-sentence verdict of a run.
+
+use cartwheel_check::{Exemption, Guarantee, Ruling};
+
+use super::{checks, row};
+use crate::explain::cause;
+use crate::report::failure::Failure;
+use crate::report::symptom::Symptom;
+use crate::report::{CONVERGE, NO_LOST_ACK, Report};
+use crate::scenario::promise::Promise;
+use crate::util::words::{join, plural};
+
+/// Under these exemptions, an acknowledged write may be gone without counting as lost.
+const EXEMPT_LOSSES: [Exemption; 3] =
+    [Exemption::OneValueBucket, Exemption::LastCopyDestroyed, Exemption::RolledBack];
+
+/// Returns the verdict row, and a row for each unmet expectation that no failed check accounts for.
+pub fn verdict(report: &Report) -> Vec<String> {
+    let mut rows = vec![row("verdict", format!("{}: {}", label(report), headline(report)))];
+    let missed =
+        report.expectations.iter().filter(|expected| !expected.holds && !expected.restates_a_check());
+    rows.extend(missed.map(|expected| row("expectation", format!("FAILS  {}", expected.what))));
+    rows
+}
+
+/// Returns the verdict's colour, with a remark if the expectations say otherwise.
+pub fn label(report: &Report) -> String {
+    let remark = match (report.verdict == "green", report.expectations_hold) {
+        (true, false) => ", but NOT as expected",
+        (false, true) => ", as the scenario expects",
+        _ => "",
+    };
+    format!("{}{remark}", report.verdict)
+}
+
+/// Returns the name of the failed check that the verdict describes.
+pub(super) fn leading_check(report: &Report) -> Option<String> {
+    cause::failure(report).map(|failure| failure.check(report))
+}
+
+/// Returns the most serious finding, or else the summary.
+pub fn headline(report: &Report) -> String {
+    if let Some(needed_us) = report.measurements.settle_needed_us {
+        let seconds = needed_us.div_ceil(1_000_000);
+        return format!(
+            "only because `settle` is too short; the run is green after {seconds} s, so raise or remove it"
+        );
+    }
+    let Some(Failure::Symptom(symptom)) = cause::failure(report) else { return report.summary() };
+    if symptom == Symptom::LostWrite {
+        return report.describe_losses();
+    }
+    let problem = symptom.problem_in(report);
+    let (initial, rest) = problem.split_at(problem.ceil_char_boundary(1));
+    let check = Failure::Symptom(symptom).check(report);
+    let ruling = checks::rulings(report).find(|(name, _)| *name == check);
+    let share = ruling.map(|(_, ruling)| format!(", {}", checks::share(ruling))).unwrap_or_default();
+    format!("{}{rest} ({check}{share})", initial.to_lowercase())
+}
+
+impl Report {
+    /// Returns all findings of the run in one sentence, without the full stop.
+    pub fn summary(&self) -> String {
+        let mut parts = Vec::from_iter(self.describe_writes().into_iter().chain(self.describe_replicas()));
+        if let Some(keys @ 1..) = self.oracles.get(Self::LINEARIZABLE).map(Ruling::violations) {
+            parts.push(format!("the history is not linearizable for {}", plural(keys, "key", "keys")));
+        }
+        let guarantees = join(self.judgement.convictions().map(|(judge, _)| judge), " ");
+        if !guarantees.is_empty() {
+            parts.push(format!("broken guarantees: {guarantees}"));
+        }
+        if let count @ 1.. = self.unfinished.len() as u64 {
+            parts.push(format!("{} unfinished", plural(count, "thing was", "things were")));
+        }
+        if self.hints_left > 0 {
+            parts.push(format!("{} never delivered", plural(self.hints_left, "hint was", "hints were")));
+        }
+        let promises =
+            self.violations_by_promise().filter(|(_, broken)| broken.count > 0).map(|(promise, _)| promise);
+        let promises = join(promises, " ");
+        if !promises.is_empty() {
+            parts.push(format!("broken oracles: {promises}"));
+        }
+        if parts.is_empty() { "no check found a violation".into() } else { parts.join(", ") }
+    }
+
+    /// Describes what happened to acknowledged writes. Returns `None` if another part of the summary reports
+    /// missing writes, or if no check looked for them.
+    fn describe_writes(&self) -> Option<String> {
+        if self.lost_writes > 0 {
+            return Some(self.describe_losses());
+        }
+        let rulings = [self.guarantee(Guarantee::Kept), self.oracles.get(&Promise::Merged.to_string())];
+        let rulings = || rulings.into_iter().flatten();
+        if rulings().any(|ruling| ruling.violations() > 0) {
+            return None;
+        }
+        let changes = self.measurements.acked_changes;
+        let (writes, is_checked) = match (self.acked_writes.saturating_sub(changes), changes) {
+            (0, 0) if self.operations() > 0 && self.gets.succeeded + self.puts.succeeded == 0 => {
+                return Some("no write was acknowledged, and EVERY request failed".into());
+            }
+            (0, 0) => return Some("no write was acknowledged".into()),
+            (0, changes) => (
+                plural(changes, "acknowledged change", "acknowledged changes") + " to data types",
+                rulings().any(|ruling| ruling.cases() > 0),
+            ),
+            _ => (
+                plural(self.acked_writes, "acknowledged write", "acknowledged writes"),
+                self.has_checked(NO_LOST_ACK),
+            ),
+        };
+        let has_exemption =
+            EXEMPT_LOSSES.iter().any(|exemption| self.judgement.exemptions.contains_key(exemption));
+        let limit = if has_exemption { " outside the exemptions" } else { "" };
+        is_checked.then(|| format!("{writes}, none lost{limit}"))
+    }
+
+    fn describe_losses(&self) -> String {
+        if self.acked_writes == 1 {
+            return "the only acknowledged write was lost".into();
+        }
+        let verb = if self.lost_writes == 1 { "was" } else { "were" };
+        format!("{} of {} acknowledged writes {verb} lost", self.lost_writes, self.acked_writes)
+    }
+
+    /// Describes whether the replicas agree. Returns `None` if no key is known to differ but the cluster is
+    /// not known to have converged either.
+    fn describe_replicas(&self) -> Option<String> {
+        if self.diverged_keys == 0 {
+            let has_converged = matches!(self.oracles.get(CONVERGE), Some(Ruling::Held { .. }));
+            let is_merged = self.violations_of(Promise::Merged).is_none_or(|broken| broken.count == 0);
+            return (has_converged && is_merged).then(|| "all replicas agree".into());
+        }
+        let excuse = if self.wrongly_diverged().is_empty() { " that nothing repairs" } else { "" };
+        Some(format!("{} between replicas{excuse}", plural(self.diverged_keys, "key differs", "keys differ")))
+    }
+}

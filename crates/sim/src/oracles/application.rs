@@ -1,0 +1,92 @@
+//! Oracle support for applications and the ledger's shared keys, which get arbitrary requests.
+
+use std::ops::RangeInclusive;
+
+use cartwheel_check::{Exemption, Violation, ViolationKind};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::listing::Indexer;
+use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Siblings, Version};
+use cartwheel_core::{Answer, Key};
+
+use super::Oracle;
+use super::versions::change_log::ChangeLog;
+use crate::scenario::promise::Promise;
+
+impl Oracle {
+    pub fn serve_application(&mut self, indexer: Indexer) {
+        self.data_types.is_of_application = true;
+        self.expiry.serve_application();
+        self.listing.serve_application(indexer);
+    }
+
+    /// Records that a coordinator holding `before` created `version` for `write`.
+    pub(super) fn log_version(
+        &mut self,
+        at_ns: u64,
+        key: &Key,
+        write: &Write,
+        before: &Siblings,
+        version: &Version,
+    ) {
+        match &write.value {
+            WriteContent::Changed(_) if self.data_types.is_of_application || self.ledger.is_shared(key) => {
+                // An update's context carries its coordinator's time minus one microsecond.
+                let now = WallTime(write.context.0.latest().0 + 1);
+                self.expiry.on_change(key, before, now, &mut self.findings);
+                let log = self.change_logs.entry(key.clone()).or_default();
+                log.note_expired(&before.expired(now));
+                log.on_version(at_ns, write, before, version);
+            }
+            WriteContent::Value(_) if let Some(log) = self.change_logs.get_mut(key) => {
+                log.on_version(at_ns, write, before, version);
+            }
+            _ => {}
+        }
+    }
+
+    /// Records that a write to `key` has succeeded.
+    pub fn log_acknowledgement(&mut self, key: &Key, answer: &Answer) {
+        if let Some((log, dot)) = self.change_logs.get_mut(key).zip(answer.dot) {
+            log.on_acknowledged(dot);
+        }
+    }
+
+    /// Checks the final states against the change logs. `undone` lists the periods whose writes an operator
+    /// rolled back.
+    pub fn check_change_logs<'a>(
+        &mut self,
+        final_states: impl Iterator<Item = (&'a Key, &'a Siblings)>,
+        undone: &[RangeInclusive<u64>],
+    ) {
+        for (key, state) in final_states {
+            let Some(log) = self.change_logs.get_mut(key) else { continue };
+            log.note_expired(state);
+            let history = log.history(&self.data_types.settings, state, undone);
+            self.findings
+                .count(Promise::Merged, history.writes().iter().filter(|write| write.is_certain).count());
+            self.data_types.recounted.extend(log.recounted(&history));
+            for problem in log.check(key, &history, state) {
+                // Only a counter without a bucket type can lose its siblings through a change of bucket
+                // properties.
+                if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.period(key).is_some() {
+                    self.findings.exempt(Exemption::OneValueBucket);
+                } else {
+                    self.findings
+                        .add(Promise::Merged, Violation::of(ViolationKind::Other).key(key), || problem);
+                }
+            }
+        }
+    }
+
+    /// Returns the requests of the logged writes to `key` that `state` has seen.
+    pub fn updates_in(&self, key: &Key, state: &Siblings) -> Vec<RequestId> {
+        self.change_logs.get(key).map(|log| log.requests_in(state)).unwrap_or_default()
+    }
+
+    /// Returns whether a version of the data type at `key` has expired on any node.
+    pub fn has_expired(&self, key: &Key) -> bool {
+        self.change_logs.get(key).is_some_and(ChangeLog::has_expired)
+    }
+}

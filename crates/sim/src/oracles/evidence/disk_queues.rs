@@ -1,0 +1,182 @@
+//! Measures disk queues, and decides whether a long one has an external cause.
+//!
+//! Each disk has an *ideal* twin that gets only the work clients ask for: one read or update at each home,
+//! plus a third for syncs and background work. A fault may fill its queue, but never beyond
+//! `request_timeout`, because nobody waits for older work. The cluster is under *strain* from when an ideal
+//! queue becomes long until it drains. At any other time, a long real queue is self-inflicted.
+
+use std::collections::VecDeque;
+use std::ops::RangeInclusive;
+
+use cartwheel_check::{Internals, Outage, Part, Peaks};
+use cartwheel_core::storage::Ticket;
+
+use crate::scenario::file::Scenario;
+use crate::util::node_index::NodeIndex;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Access {
+    Read,
+    Update,
+}
+
+#[derive(Debug, Default)]
+pub struct DiskQueues {
+    timeout_ns: u64,
+    /// The wait at which a queue counts as long. No node may reject work before that.
+    long_ns: u64,
+    /// Whether all operations share one queue. Otherwise only updates wait for each other.
+    is_one_device: bool,
+    disks: Vec<Queue>,
+    /// A moving average of the duration of each kind of [`Access`].
+    costs_ns: [u64; 2],
+    strains: Vec<RangeInclusive<u64>>,
+    times: Peaks,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Queue {
+    waiting: VecDeque<(Ticket, u64)>,
+    long: Vec<RangeInclusive<u64>>,
+    ideal_empty_ns: u64,
+    is_strained: bool,
+}
+
+impl DiskQueues {
+    pub fn new(scenario: &Scenario) -> Self {
+        let cluster = &scenario.cluster;
+        let timeout_ns = scenario.cluster.request_timeout.ns();
+        let wait_max = scenario.further.cluster.storage_wait_max.filter(|wait| !wait.is_zero());
+        Self {
+            timeout_ns,
+            long_ns: wait_max.map_or(timeout_ns / 5, |wait| wait.ns().min(timeout_ns)) / 8,
+            is_one_device: scenario.disk.device.is_some(),
+            disks: vec![Queue::default(); (cluster.nodes + cluster.spares) as usize],
+            ..Self::default()
+        }
+    }
+
+    pub fn on_submitted(&mut self, now_ns: u64, node: NodeIndex, ticket: Ticket) {
+        self.disks[node.position()].waiting.push_back((ticket, now_ns));
+    }
+
+    pub fn on_completed(&mut self, now_ns: u64, node: NodeIndex, ticket: Ticket) {
+        let long_ns = self.long_ns;
+        let queue = &mut self.disks[node.position()];
+        let completed = queue.waiting.pop_front_if(|(first, _)| *first == ticket).or_else(|| {
+            queue.waiting.remove(queue.waiting.binary_search_by_key(&ticket, |(ticket, _)| *ticket).ok()?)
+        });
+        let Some((_, since_ns)) = completed else { return };
+        self.times.note(since_ns, long_ns.min(now_ns - since_ns));
+        if now_ns - since_ns >= long_ns {
+            // Peers remember a rejection for a short while.
+            add_period(&mut queue.long, since_ns, now_ns + long_ns);
+        }
+    }
+
+    pub fn on_stop(&mut self, now_ns: u64, node: NodeIndex) {
+        while let Some((ticket, _)) = self.disks[node.position()].waiting.front() {
+            self.on_completed(now_ns, node, *ticket);
+        }
+    }
+
+    /// Records a disk operation. `access` is `None` for a sync.
+    pub fn on_work(&mut self, now_ns: u64, node: NodeIndex, access: Option<Access>, takes_ns: u64) {
+        self.times.note(now_ns, takes_ns);
+        if let Some(cost_ns) = access.map(|access| &mut self.costs_ns[access as usize]) {
+            *cost_ns = if *cost_ns == 0 { takes_ns } else { (*cost_ns * 31 + takes_ns) / 32 };
+        }
+        if takes_ns >= self.long_ns && (access.is_some() || self.is_one_device) {
+            self.occupy(now_ns, node, now_ns + 2 * takes_ns);
+        }
+    }
+
+    /// Records that a client request needs one `access` at `home`.
+    pub fn on_demand(&mut self, now_ns: u64, home: NodeIndex, access: Access) {
+        if self.is_one_device || matches!(access, Access::Update) {
+            let begins_ns = self.disks[home.position()].ideal_empty_ns.max(now_ns);
+            let ends_ns = begins_ns + self.costs_ns[access as usize] * 4 / 3;
+            self.occupy(now_ns, home, ends_ns.min(now_ns + self.timeout_ns));
+        }
+    }
+
+    pub fn on_fault(&mut self, now_ns: u64, until_ns: u64) {
+        for node in NodeIndex::all(self.disks.len()) {
+            self.occupy(now_ns, node, until_ns + self.timeout_ns);
+        }
+    }
+
+    fn occupy(&mut self, now_ns: u64, node: NodeIndex, until_ns: u64) {
+        let long_ns = self.long_ns;
+        let queue = &mut self.disks[node.position()];
+        queue.is_strained =
+            (queue.is_strained && queue.ideal_empty_ns >= now_ns) || until_ns >= now_ns + long_ns;
+        queue.ideal_empty_ns = queue.ideal_empty_ns.max(until_ns);
+        if queue.is_strained {
+            add_period(&mut self.strains, now_ns, queue.ideal_empty_ns);
+        }
+    }
+
+    /// Returns the end of the latest strain.
+    pub fn strained_until_ns(&self) -> Option<u64> {
+        self.strains.last().map(|strain| *strain.end())
+    }
+
+    pub fn add_to(&self, now_ns: u64, internals: &mut Internals) {
+        for (node, queue) in NodeIndex::all(self.disks.len()).zip(&self.disks) {
+            let lasting = queue.waiting.front().filter(|(_, since_ns)| now_ns - since_ns >= self.long_ns);
+            let periods = queue.long.iter().cloned().chain(lasting.map(|(_, since_ns)| *since_ns..=now_ns));
+            let part = Part::Node(node.number());
+            internals.long_queues.extend(periods.map(|period| Outage { part, period, is_total: false }));
+        }
+        internals.strains = self.strains.clone();
+        internals.disk_times = self.times.clone();
+    }
+
+    pub fn forget_before(&mut self, at_ns: u64) {
+        for periods in self.disks.iter_mut().map(|queue| &mut queue.long).chain([&mut self.strains]) {
+            periods.retain(|period| *period.end() >= at_ns);
+        }
+        self.times.forget_before(at_ns);
+    }
+}
+
+fn add_period(periods: &mut Vec<RangeInclusive<u64>>, from_ns: u64, until_ns: u64) {
+    match periods.last_mut() {
+        Some(last) if *last.end() >= from_ns => {
+            *last = from_ns.min(*last.start())..=until_ns.max(*last.end());
+        }
+        _ => periods.push(from_ns..=until_ns),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: u64 = 1_000_000;
+
+    /// Returns when the strain ends, in seconds, if clients request a 3 ms read every `interval_ms` for 20 s.
+    fn end_of_strain(interval_ms: usize, fault_ms: Option<u64>) -> Option<u64> {
+        let mut queues = DiskQueues {
+            timeout_ns: 1_000 * MS,
+            long_ns: 25 * MS,
+            is_one_device: true,
+            disks: vec![Queue::default()],
+            costs_ns: [3 * MS; 2],
+            ..DiskQueues::default()
+        };
+        fault_ms.into_iter().for_each(|ms| queues.on_fault(0, ms * MS));
+        for ms in (0..20_000).step_by(interval_ms) {
+            queues.on_demand(ms * MS, NodeIndex::FIRST, Access::Read);
+        }
+        queues.strains.last().map(|strain| strain.end() / (1_000 * MS))
+    }
+
+    #[test]
+    fn strain_lasts_as_long_as_the_overload_or_the_backlog_of_a_fault() {
+        assert_eq!(end_of_strain(8, None), None);
+        assert_eq!(end_of_strain(2, None), Some(20));
+        assert_eq!(end_of_strain(8, Some(1_500)), Some(3));
+    }
+}

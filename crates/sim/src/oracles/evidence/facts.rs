@@ -1,0 +1,294 @@
+//! The facts that can excuse a failed request: what actually happened on the disks, and which messages
+//! actually arrived.
+
+use std::ops::Range;
+
+use cartwheel_check::{Internals, Outage, Part};
+use cartwheel_core::Key;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::internal::{Event, Input, Message, Output, StorageOp};
+use cartwheel_core::message::{ForwardMessage, MembershipMessage, ReplicaMessage};
+
+use super::disk_queues::{Access, DiskQueues};
+use super::limits::HintRoom;
+use super::service::ServiceRecord;
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
+use crate::util::lookup::Lookup;
+use crate::util::node_index::NodeIndex;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Debug, Default)]
+pub(crate) struct Facts {
+    pub queues: DiskQueues,
+    pub hint_room: HintRoom,
+    pub service: ServiceRecord,
+    /// For each key, when each [`KeyFact`] last occurred.
+    keys: Lookup<Key, Vec<(KeyFact, u64)>>,
+    /// When each write was last too large for a disk.
+    pub too_large: Lookup<RequestId, u64>,
+    nodes: Vec<NodeFacts>,
+    /// A single access that the scenario makes longer than this counts as a disk stall.
+    hang_ns: u64,
+    disk_faults: Vec<Outage>,
+    suspicions: Vec<Outage>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyFact {
+    /// The first node told the second to coordinate a write.
+    PassedOn(NodeIndex, NodeIndex),
+    /// The node refused a hint for which it had no room.
+    NoRoom(NodeIndex),
+    /// The node's disk stored a copy of a key it did not have.
+    NewCopy(NodeIndex),
+    /// The node received the digest of a copy.
+    Digest(NodeIndex),
+    /// A record exceeded the limits of the scenario's disks.
+    TooLarge,
+}
+
+#[derive(Clone, Debug, Default)]
+struct NodeFacts {
+    peers: Vec<PeerFacts>,
+    /// When the node was last seen still recovering lost data.
+    recovering_ns: Option<u64>,
+    /// The disk's last stall. Back-to-back stalls count as one.
+    stall: Option<Range<u64>>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct PeerFacts {
+    suspected_since_ns: Option<u64>,
+    /// Whether the peer's cluster state has arrived since the node started. Until then, the node cannot rule
+    /// out that its disk is stale.
+    is_compared: bool,
+    /// When the node's data last could not count at the peer, because one of them had not compared states yet
+    /// or the node was not serving.
+    withheld_ns: Option<u64>,
+}
+
+impl Facts {
+    pub fn new(scenario: &Scenario) -> Self {
+        let cluster = &scenario.cluster;
+        let nodes = (cluster.nodes + cluster.spares) as usize;
+        let node = NodeFacts { peers: vec![PeerFacts::default(); nodes], ..NodeFacts::default() };
+        Self {
+            queues: DiskQueues::new(scenario),
+            hang_ns: cluster.request_timeout.ns() / 6,
+            service: ServiceRecord::new(scenario),
+            nodes: vec![node; nodes],
+            ..Self::default()
+        }
+    }
+
+    pub fn note(&mut self, now_ns: u64, key: &Key, fact: KeyFact) {
+        let facts = self.keys.get_or_insert_with(key.clone(), Vec::new);
+        facts.retain(|(other, _)| *other != fact);
+        facts.push((fact, now_ns));
+    }
+
+    pub fn has_happened(&self, since_ns: u64, key: &Key, fact: KeyFact) -> bool {
+        self.keys
+            .get(key)
+            .is_some_and(|facts| facts.iter().any(|(other, at_ns)| *other == fact && *at_ns >= since_ns))
+    }
+
+    pub fn had_disk_fault(&self, since_ns: u64, node: NodeIndex) -> bool {
+        self.disk_faults
+            .iter()
+            .any(|outage| outage.part == Part::Node(node.number()) && *outage.period.end() >= since_ns)
+    }
+
+    /// Returns the start of a stall whose backlog the disk may still be processing, or `now_ns` if there is
+    /// none.
+    pub fn stall_began_ns(&self, now_ns: u64, node: NodeIndex) -> u64 {
+        let stall = self.nodes[node.position()].stall.as_ref();
+        stall
+            .filter(|stall| stall.end.saturating_add(self.hang_ns) >= now_ns)
+            .map_or(now_ns, |stall| stall.start)
+    }
+
+    pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
+        self.nodes[node.position()].recovering_ns >= Some(since_ns)
+    }
+
+    pub fn has_withheld(&self, since_ns: u64, node: NodeIndex, from: NodeIndex) -> bool {
+        self.nodes[node.position()].peers[from.position()].withheld_ns >= Some(since_ns)
+    }
+
+    /// Records a fault. `end_ns` is when all faults end at the latest.
+    pub fn on_fault(&mut self, now_ns: u64, fault: &Fault, end_ns: u64) {
+        let lasts_ns = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
+        let until_ns = now_ns.saturating_add(lasts_ns).min(end_ns).max(now_ns);
+        match *fault {
+            Fault::DiskStall { node, .. } => self.on_stall(NodeIndex::from_number(node), now_ns, until_ns),
+            Fault::DiskFull { node, .. } => {
+                self.on_disk_fault(NodeIndex::from_number(node), now_ns, until_ns);
+            }
+            _ => {}
+        }
+        self.on_disturbance(now_ns, until_ns);
+    }
+
+    /// Records that `op` takes `takes_ns`, excluding time in the queue. `op` is `None` for a sync.
+    pub fn on_disk_work(&mut self, now_ns: u64, node: NodeIndex, op: Option<&StorageOp>, takes_ns: u64) {
+        let access = match op {
+            Some(StorageOp::Read { .. }) => Some(Access::Read),
+            Some(StorageOp::Apply { .. }) => Some(Access::Update),
+            None | Some(StorageOp::SaveCluster { .. }) => None,
+            // Scans are the cluster's own choice, so they excuse nothing.
+            Some(_) => return,
+        };
+        if takes_ns > self.hang_ns {
+            self.on_stall(node, now_ns, now_ns + takes_ns);
+        } else {
+            self.queues.on_work(now_ns, node, access, takes_ns);
+        }
+    }
+
+    fn on_stall(&mut self, node: NodeIndex, now_ns: u64, until_ns: u64) {
+        let began_ns = self.stall_began_ns(now_ns, node);
+        let stall = &mut self.nodes[node.position()].stall;
+        *stall = Some(began_ns..stall.as_ref().map_or(until_ns, |previous| previous.end.max(until_ns)));
+        self.on_disk_fault(node, now_ns, until_ns);
+    }
+
+    pub fn on_disk_fault(&mut self, node: NodeIndex, from_ns: u64, until_ns: u64) {
+        self.disk_faults.push(Outage {
+            part: Part::Node(node.number()),
+            period: from_ns..=until_ns,
+            is_total: false,
+        });
+        self.on_disturbance(from_ns, until_ns);
+    }
+
+    fn on_disturbance(&mut self, now_ns: u64, until_ns: u64) {
+        self.queues.on_fault(now_ns, until_ns);
+        self.service.on_fault(now_ns, until_ns);
+    }
+
+    /// Extends a fault until its node is serving again and the data movement it caused has finished.
+    pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        let now_ns = snapshot.at_ns;
+        let is_disturbed = snapshot.processes.iter().filter(|process| !process.is_gone()).any(|process| {
+            let moves_data = process
+                .status()
+                .is_some_and(|status| status.recovering() > 0 || status.cluster().ring.phase().is_some());
+            moves_data || process.up_since(now_ns).is_none() || !process.takes_part(now_ns)
+        });
+        if is_disturbed && self.service.has_had_fault() {
+            self.on_disturbance(now_ns, now_ns);
+        }
+        self.hint_room.inspect(snapshot);
+    }
+
+    pub fn on_stop(&mut self, now_ns: u64, node: NodeIndex) {
+        self.queues.on_stop(now_ns, node);
+        for peer in NodeIndex::all(self.nodes.len()) {
+            self.end_suspicion(now_ns, node, peer);
+            self.peer(node, peer).is_compared = false;
+        }
+    }
+
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
+        let (now_ns, Some(status)) = (snapshot.at_ns, snapshot.status(node.id())) else { return };
+        if status.recovering() > 0 {
+            self.nodes[node.position()].recovering_ns = Some(now_ns);
+        }
+        let Input::Peer { from, message } = input else { return };
+        let from = NodeIndex::from_id(*from);
+        // Link events come from the node's own link layer, although they carry the peer's ID.
+        if !matches!(message, Message::Link(_)) {
+            self.end_suspicion(now_ns, node, from);
+        }
+        if let Message::Replica(ReplicaMessage::ReadReply { .. } | ReplicaMessage::DigestReply { .. }) =
+            message
+            && snapshot.processes[node.position()].starts > 1
+            && !self.peer(node, from).is_compared
+        {
+            self.peer(from, node).withheld_ns = Some(now_ns);
+        }
+        let Message::Membership(message) = message else { return };
+        self.peer(node, from).is_compared |= match message {
+            MembershipMessage::State { cluster, .. } => cluster.is_same_cluster(status.cluster()),
+            MembershipMessage::Digest { digest, .. } | MembershipMessage::Greeting { digest, .. } => {
+                *digest == status.cluster_digest()
+            }
+            MembershipMessage::Occupied(_) => false,
+        };
+    }
+
+    pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
+        let now_ns = snapshot.at_ns;
+        let process = &snapshot.processes[node.position()];
+        match output {
+            Output::Storage(request) => self.queues.on_submitted(now_ns, node, request.ticket),
+            Output::Send {
+                to,
+                message:
+                    Message::Forward(ForwardMessage::Proceed { key, .. } | ForwardMessage::Request { key, .. }),
+            } => {
+                self.note(now_ns, key, KeyFact::PassedOn(node, NodeIndex::from_id(*to)));
+            }
+            Output::Send {
+                to,
+                message: Message::Replica(ReplicaMessage::ReadReply { result: Err(_), .. }),
+            } => {
+                let peer = self.peer(node, NodeIndex::from_id(*to));
+                if (process.starts > 1 && !peer.is_compared) || !process.takes_part(now_ns) {
+                    peer.withheld_ns = Some(now_ns);
+                }
+            }
+            Output::Event(Event::Suspected { node: peer }) => {
+                self.peer(node, NodeIndex::from_id(*peer)).suspected_since_ns.get_or_insert(now_ns);
+            }
+            Output::Event(Event::Alive { node: peer }) => {
+                self.end_suspicion(now_ns, node, NodeIndex::from_id(*peer));
+            }
+            // The node starts over, as after a restart.
+            Output::Event(Event::OldDataKept | Event::OldCopy { .. }) => {
+                self.nodes[node.position()].peers.iter_mut().for_each(|peer| peer.is_compared = false);
+            }
+            _ => {}
+        }
+    }
+
+    fn peer(&mut self, node: NodeIndex, peer: NodeIndex) -> &mut PeerFacts {
+        &mut self.nodes[node.position()].peers[peer.position()]
+    }
+
+    fn end_suspicion(&mut self, now_ns: u64, node: NodeIndex, peer: NodeIndex) {
+        if let Some(since_ns) = self.peer(node, peer).suspected_since_ns.take() {
+            self.suspicions.push(suspicion(node, peer, since_ns, now_ns));
+        }
+    }
+
+    pub fn internals(&self, now_ns: u64) -> Internals {
+        let mut internals = Internals::default();
+        internals.disk_faults = self.disk_faults.clone();
+        internals.suspicions = self.suspicions.clone();
+        let all = || NodeIndex::all(self.nodes.len());
+        for (node, facts) in all().zip(&self.nodes) {
+            let lasting = |(peer, peer_facts): (_, &PeerFacts)| {
+                Some(suspicion(node, peer, peer_facts.suspected_since_ns?, now_ns))
+            };
+            internals.suspicions.extend(all().zip(&facts.peers).filter_map(lasting));
+        }
+        self.queues.add_to(now_ns, &mut internals);
+        internals
+    }
+
+    pub fn forget_before(&mut self, at_ns: u64) {
+        for outages in [&mut self.disk_faults, &mut self.suspicions] {
+            outages.retain(|outage| *outage.period.end() >= at_ns);
+        }
+        self.keys.retain(|_, facts| facts.last().is_some_and(|(_, ns)| *ns >= at_ns));
+        self.too_large.retain(|_, ns| *ns >= at_ns);
+        self.queues.forget_before(at_ns);
+    }
+}
+
+fn suspicion(node: NodeIndex, peer: NodeIndex, from_ns: u64, until_ns: u64) -> Outage {
+    Outage { part: Part::Link(node.number(), peer.number()), period: from_ns..=until_ns, is_total: false }
+}

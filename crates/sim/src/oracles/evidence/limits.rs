@@ -1,0 +1,90 @@
+//! Verifies against the disks that a limit cited by a node was actually reached.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::datatype::DataType;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::{Change, Update};
+use cartwheel_core::replica::WriteContent;
+use cartwheel_core::version::{SIBLINGS_MAX, Siblings, Value};
+use cartwheel_core::{Config, Key};
+
+use crate::scenario::ClusterSpec;
+use crate::util::node_index::NodeIndex;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+use crate::world::disk::Disk;
+
+/// Returns whether `update`, applied without its limit, would exceed the scenario's size limits.
+pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Update) -> bool {
+    let mut unlimited = disk.limits.of_records;
+    let deferred_max = std::mem::replace(&mut unlimited.deferred_max, usize::MAX);
+    let trial = without_size_limit(update).apply_within(disk.record(key), &unlimited);
+    let Some(write) = update.write() else {
+        return false;
+    };
+    let Ok((_, Change { siblings: after, .. })) = trial else {
+        return false;
+    };
+    if matches!(write.value, WriteContent::Changed(_)) {
+        let exceeds = |value: &DataType| {
+            value.deferred().len() > deferred_max
+                || cluster.data_type_bytes_max.is_some_and(|max| value.size_bytes() > max)
+        };
+        return after
+            .versions()
+            .iter()
+            .any(|version| matches!(&version.value, Value::DataType(value) if exceeds(value)));
+    }
+    let before = disk.read(key);
+    let count = |state: &Siblings| {
+        state.versions().iter().filter(|version| version.value != Value::Tombstone).count()
+    };
+    let bytes_max = cluster.siblings_bytes_max.unwrap_or(u64::MAX).max(before.value_bytes());
+    count(&after) > SIBLINGS_MAX.max(count(before)) || (count(&after) > 1 && after.value_bytes() > bytes_max)
+}
+
+fn without_size_limit(update: &Update) -> Update {
+    match update {
+        Update::CoordinateWithin { coordinate, .. } => without_size_limit(coordinate),
+        Update::KeepingNames(change, count) => {
+            Update::KeepingNames(Box::new(without_size_limit(change)), *count)
+        }
+        other => other.clone(),
+    }
+}
+
+/// The hint bytes that each disk has accepted for each home since it last had none. Nodes measure a hint when
+/// they store it, so current sizes would not match.
+#[derive(Debug, Default)]
+pub struct HintRoom(BTreeMap<(NodeIndex, NodeId), u64>);
+
+impl HintRoom {
+    pub fn on_start(&mut self, node: NodeIndex, disk: &Disk) {
+        self.0.retain(|(of, _), _| *of != node);
+        self.0.extend(
+            disk.hint_totals().into_iter().map(|(home, total)| ((node, home), total.bytes.max(total.keys))),
+        );
+    }
+
+    pub fn on_update(&mut self, node: NodeIndex, change: &Change) {
+        for home in &change.newly_owed {
+            *self.0.entry((node, *home)).or_default() += change.siblings.value_bytes().max(1);
+        }
+    }
+
+    /// Resets the total for each home whose hints are gone. The node itself notices that only during hint
+    /// delivery.
+    pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        self.0.retain(|(node, home), _| {
+            snapshot.disk(node.id()).hint_index.get(home).is_some_and(|keys| !keys.is_empty())
+                || snapshot.status(node.id()).is_some_and(|status| {
+                    !status.hints_idle() && status.hints().iter().any(|(of, _)| of == home)
+                })
+        });
+    }
+
+    pub fn is_full(&self, config: &Config, home: NodeId) -> bool {
+        let bytes = self.0.get(&(NodeIndex::from_id(config.node), home));
+        !config.healing.hints || bytes.is_some_and(|bytes| *bytes >= config.hint_bytes_max)
+    }
+}

@@ -1,0 +1,155 @@
+//! Tracks the single-value buckets: those with `last_write_wins`, `write_once` or `allow_mult = false`.
+//!
+//! Only an operator's request makes a bucket single-valued. A node that drops versions without such a request
+//! is at fault.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
+
+use cartwheel_check::WriteId;
+use cartwheel_core::bucket::{Bucket, Props};
+use cartwheel_core::id::NodeId;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Dot, Policy, Siblings};
+use cartwheel_core::{AdminOp, Key, Status};
+
+use crate::util::lookup::Lookup;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Clone, Debug, Default)]
+pub struct OneValueBuckets {
+    is_default: bool,
+    /// When each bucket was single-valued. A period ends at `u64::MAX` until all nodes keep siblings again.
+    periods: BTreeMap<Vec<u8>, RangeInclusive<u64>>,
+    /// Since when a bucket type, or any of its buckets, may be single-valued. Only applications use typed
+    /// buckets this way.
+    types: BTreeMap<Vec<u8>, u64>,
+    keys: Lookup<Key, Rivalry>,
+}
+
+/// The versions of a key that no other version can have displaced.
+#[derive(Clone, Debug, Default)]
+struct Rivalry {
+    latest: Option<WallTime>,
+    last_write: Option<WriteId>,
+    /// The last version if it also has the latest timestamp, and all versions written after the bucket's
+    /// single-value period.
+    safe: VecDeque<(Option<WriteId>, Dot)>,
+}
+
+/// The oracles look only at recent versions, so a long run need not remember more than this.
+const SAFE_VERSIONS_MAX: usize = 64;
+
+/// What an oracle found to be missing.
+#[derive(Clone, Copy, Debug)]
+pub enum Missing<'a> {
+    Write(WriteId),
+    /// At least one of these versions is missing.
+    State(&'a Siblings),
+    Dot(Dot),
+}
+
+impl OneValueBuckets {
+    pub fn new(default: Policy) -> Self {
+        Self { is_default: default != Policy::KeepSiblings, ..Self::default() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        !self.is_default && self.periods.is_empty() && self.types.is_empty()
+    }
+
+    pub fn on_request(&mut self, at_ns: u64, op: &AdminOp) {
+        let keeps_one = |props: &Props| {
+            props.last_write_wins == Some(true)
+                || props.allow_mult == Some(false)
+                || props.write_once == Some(true)
+        };
+        self.keys.change_each(|rivalry| rivalry.safe.clear());
+        match op {
+            AdminOp::SetProps { bucket, props }
+                if keeps_one(props) && bucket.bucket_type == Key::DEFAULT_TYPE =>
+            {
+                let period = self.periods.entry(bucket.name.clone()).or_insert(at_ns..=at_ns);
+                *period = *period.start()..=u64::MAX;
+            }
+            AdminOp::SetProps { bucket: Bucket { bucket_type: name, .. }, props }
+            | AdminOp::CreateType { name, props }
+            | AdminOp::SetTypeProps { name, props }
+                if keeps_one(props) =>
+            {
+                self.types.entry(name.clone()).or_insert(at_ns);
+            }
+            _ => {}
+        }
+    }
+
+    /// Ends the periods of buckets for which all nodes keep siblings again. A node that is down may not know
+    /// that yet.
+    pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        for (bucket, period) in &mut self.periods {
+            let key = Key::new(bucket, b"any");
+            let mut statuses = snapshot
+                .processes
+                .iter()
+                .filter(|process| !process.is_gone())
+                .map(|process| process.status());
+            let is_open = *period.end() == u64::MAX;
+            let keeps_one = statuses.any(|status| {
+                status.map_or(is_open, |status| {
+                    status.effective_props_of_key(&key).policy != Policy::KeepSiblings
+                })
+            });
+            if keeps_one && !is_open {
+                self.keys.change_each(|rivalry| rivalry.safe.clear());
+            }
+            let end_ns = if keeps_one { u64::MAX } else { snapshot.at_ns.min(*period.end()) };
+            *period = *period.start()..=end_ns;
+        }
+    }
+
+    /// Called when a coordinator creates a version of `key`.
+    pub fn on_version(&mut self, key: &Key, (write, dot): (Option<WriteId>, Dot), written_at: WallTime) {
+        let is_over = self.is_over(key);
+        let rivalry = self.keys.get_or_insert_with(key.clone(), Rivalry::default);
+        let kept = if is_over { SAFE_VERSIONS_MAX } else { 0 };
+        rivalry.safe.drain(..rivalry.safe.len().saturating_sub(kept));
+        // An earlier attempt of a retried write may have been displaced.
+        if write > rivalry.last_write && (is_over || Some(written_at) > rivalry.latest) {
+            rivalry.safe.push_back((write, dot));
+        }
+        rivalry.latest = rivalry.latest.max(Some(written_at));
+        rivalry.last_write = rivalry.last_write.max(write);
+    }
+
+    /// Called when `node` uses `key`. A late message or a stale disk can briefly bring the setting back
+    /// between two inspections.
+    pub fn on_use(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
+        let keeps_one =
+            |status: Status<'_>| status.effective_props_of_key(key).policy != Policy::KeepSiblings;
+        if self.is_over(key) && snapshot.status(node).is_some_and(keeps_one) {
+            self.inspect(snapshot);
+        }
+    }
+
+    fn is_over(&self, key: &Key) -> bool {
+        self.period(key).is_some_and(|period| *period.end() < u64::MAX)
+    }
+
+    /// Returns whether the bucket may have dropped what is `missing` in favour of a concurrent version.
+    pub fn may_have_dropped(&self, key: &Key, missing: Missing<'_>) -> bool {
+        let safe = || self.keys.get(key).into_iter().flat_map(|rivalry| &rivalry.safe);
+        let is_safe = |dot| safe().any(|(_, safe)| *safe == dot);
+        self.period(key).is_some()
+            && !match missing {
+                Missing::Write(write) => safe().any(|(safe, _)| *safe == Some(write)),
+                Missing::State(state) => state.versions().iter().all(|version| is_safe(version.dot)),
+                Missing::Dot(dot) => is_safe(dot),
+            }
+    }
+
+    /// Returns when `key`'s bucket was single-valued, or `None` if it has always kept siblings.
+    pub fn period(&self, key: &Key) -> Option<RangeInclusive<u64>> {
+        let of_type = if self.is_default { Some(0) } else { self.types.get(key.bucket_type()).copied() };
+        of_type.map(|since_ns| since_ns..=u64::MAX).or_else(|| self.periods.get(key.bucket()).cloned())
+    }
+}

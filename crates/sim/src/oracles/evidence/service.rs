@@ -1,0 +1,80 @@
+//! Records the clients' gets, and their load before and after the faults, for the service checkers.
+
+use cartwheel_check::{Load, ServiceLog};
+
+use crate::scenario::ArrivalSpec;
+use crate::scenario::file::Scenario;
+
+/// How long a cluster has to recover its load after a fault, in multiples of `request_timeout`. That is 15 s
+/// with a real node's defaults.
+const RECOVERY_TIMEOUTS: u64 = 3;
+
+#[derive(Debug, Default)]
+pub(crate) struct ServiceRecord {
+    pub log: ServiceLog,
+    timeout_ns: u64,
+    has_had_fault: bool,
+    /// The start and end of an upcoming load spike.
+    spike: Option<(u64, u64)>,
+}
+
+impl ServiceRecord {
+    pub fn new(scenario: &Scenario) -> Self {
+        let mut log = ServiceLog::default();
+        let mut load = Load::default();
+        load.until_ns = scenario.duration.ns();
+        log.loads = Some([load; 2]);
+        Self {
+            log,
+            timeout_ns: scenario.cluster.request_timeout.ns(),
+            has_had_fault: false,
+            spike: spike(scenario),
+        }
+    }
+
+    pub fn has_had_fault(&self) -> bool {
+        self.has_had_fault
+    }
+
+    pub fn on_fault(&mut self, now_ns: u64, until_ns: u64) {
+        self.has_had_fault = true;
+        let Some([before, after]) = &mut self.log.loads else { return };
+        before.until_ns = before.until_ns.min(now_ns);
+        // Over a shorter period, queues can hide an unsustainable load.
+        if before.until_ns < self.timeout_ns {
+            before.attempts = 0;
+        }
+        after.from_ns = after.from_ns.max(until_ns + RECOVERY_TIMEOUTS * self.timeout_ns);
+        after.attempts = 0;
+        after.failed = 0;
+    }
+
+    pub fn count(&mut self, began_ns: u64, result: Result<(), ()>) {
+        if let Some((from_ns, until_ns)) = self.spike.take_if(|(from_ns, _)| *from_ns <= began_ns) {
+            self.on_fault(from_ns, until_ns);
+        }
+        let Some(loads) = &mut self.log.loads else { return };
+        let load = &mut loads[usize::from(self.has_had_fault)];
+        if (load.from_ns..load.until_ns).contains(&began_ns) {
+            load.attempts += 1;
+            load.failed += u64::from(result.is_err());
+        }
+    }
+
+    /// Removes the failed gets that ended before `at_ns`, and returns them as a separate log.
+    pub fn take_gets_before(&mut self, at_ns: u64) -> ServiceLog {
+        let mut log = ServiceLog::default();
+        log.failed_gets = self.log.failed_gets.extract_if(.., |get| get.attempt.ended_ns < at_ns).collect();
+        log
+    }
+}
+
+/// Returns the period in which the load exceeds its initial rate, if it later drops back. The cluster must
+/// recover from that as from a fault.
+fn spike(scenario: &Scenario) -> Option<(u64, u64)> {
+    let ArrivalSpec::Open { rate } = scenario.workload.arrivals else { return None };
+    let changes = scenario.further.workload.rate_changes.as_deref()?;
+    let first = changes.iter().find(|change| change.rate > rate)?;
+    let back = changes.get(changes.iter().rposition(|change| change.rate > rate)? + 1)?;
+    Some((first.at.ns(), back.at.ns() + back.over.ns()))
+}

@@ -1,0 +1,306 @@
+//! Tests that each of the oracles' exemptions requires proof, and ends when its cause does.
+
+use std::sync::Arc;
+
+use cartwheel_check::Exemption;
+use cartwheel_core::internal::Update;
+use cartwheel_core::replica::Write;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Context, Expiry, Value, Version};
+
+use super::evidence::one_value::Missing;
+use super::test_history::{TestHistory, dot, key, siblings, version};
+use super::*;
+use crate::oracles::evidence::limits::is_too_large;
+use crate::run::{Observers, Simulator};
+use crate::world::nodes::process::Process;
+
+const SECOND: u64 = 1_000_000_000;
+
+/// Four idle nodes with empty disks, and one write coordinated by the first home of its key.
+struct Fixture {
+    scenario: Scenario,
+    oracle: Oracle,
+    processes: Vec<Process>,
+    history: TestHistory,
+    ring: Ring,
+    /// The three homes come first.
+    nodes: Vec<NodeId>,
+    write: WriteId,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let text = "name = 'idle'\nabout = ''\nduration = '1s'\nsettle = '9s'\n[cluster]\nnodes = 4\npartitions = 8\nold_ring = true
+            anti_entropy = false\nhint_bytes_max = 1\nsiblings_bytes_max = 100\n[workload.registers]\nkeys = 1\nclients = 1\nrate = 0.001";
+        let scenario: Scenario = text.parse().unwrap();
+        let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+        simulator.run();
+        let ring = simulator.nodes.latest_ring();
+        let mut history = TestHistory::new(4);
+        let nodes = ring.preference_list(key().token(), 3).nodes().to_vec();
+        let write = history.write(&[]);
+        let processes = simulator.nodes.into_processes();
+        Self {
+            oracle: Oracle::new(&scenario),
+            scenario: scenario.clone(),
+            processes,
+            history,
+            ring,
+            nodes,
+            write,
+        }
+    }
+
+    fn at(&mut self, seconds: u64, act: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>)) {
+        act(
+            &mut self.oracle,
+            &ClusterSnapshot { processes: &self.processes, ..self.history.snapshot(seconds * SECOND) },
+        );
+    }
+
+    fn store(&mut self, place: usize, owed: Option<NodeId>) {
+        let node = NodeIndex::from_id(self.nodes[place]);
+        let merge = Update::Merge {
+            siblings: siblings(&[version(dot(1, 1), &[], 1)]),
+            owed,
+            policy: Policy::KeepSiblings,
+        };
+        let disk = &mut self.processes[node.position()].disk;
+        self.oracle.facts.hint_room.on_update(node, &disk.apply(Ticket(1 << 40), &key(), &merge).unwrap());
+        disk.write_batch().unwrap();
+        disk.log.sync(false).unwrap();
+    }
+
+    /// Returns the exemption used when the third home is missing the write, which was acknowledged at
+    /// second 20.
+    fn excuse_of_missing_hint(mut self) -> Option<Exemption> {
+        (0..2).for_each(|place| self.store(place, None));
+        let coordinator = self.nodes[0];
+        let write = self.write;
+        let ring = self.ring.clone();
+        self.at(20, |oracle, now| {
+            oracle.hints_suffice.on_put_acknowledged(now, coordinator, now.at_ns, &key(), write);
+            oracle.on_drained(now, &ring);
+        });
+        self.excuse(Promise::HintsSuffice)
+    }
+
+    /// Returns the exemption used when a get misses the write, although all homes acknowledged it before
+    /// `events`.
+    fn excuse_of_stale_get(mut self, events: impl FnOnce(&mut Self)) -> Option<Exemption> {
+        let homes = self.nodes[..3].to_vec();
+        let write = self.write;
+        let call = cartwheel_core::id::CallId(1);
+        self.at(20, |oracle, now| {
+            oracle.overlap.on_put(now, homes[0], RequestId(1));
+            oracle.overlap.on_put_acknowledged(now, (homes[0], RequestId(1)), &key(), write, &homes);
+        });
+        events(&mut self);
+        let answer = Answer { siblings: siblings(&[]), seen: None, dot: None, by: homes.clone() };
+        self.at(30, |Oracle { overlap, known, findings, .. }, now| {
+            overlap.on_get(now, homes[0], call, &key());
+            overlap.on_get_response(now, (homes[0], call), Some(&answer), &known.reaped_tombstones, findings);
+        });
+        self.excuse(Promise::Overlap)
+    }
+
+    fn excuse(&self, promise: Promise) -> Option<Exemption> {
+        let excuse = self.oracle.findings.exemptions.keys().next().copied();
+        assert_eq!(self.oracle.findings.violations(promise).count, u64::from(excuse.is_none()));
+        excuse
+    }
+
+    fn lose_key(&mut self, place: usize) {
+        let node = NodeIndex::from_id(self.nodes[place]);
+        self.at(20, |oracle, now| oracle.on_key_lost(now, node, &key()));
+    }
+}
+
+#[test]
+fn a_refused_hint_needs_a_full_disk_during_the_put() {
+    let excuse = |hints, second| {
+        let mut fixture = Fixture::new();
+        let home = fixture.nodes[2];
+        let fallback = fixture.nodes[3];
+        (0..hints).for_each(|_| fixture.store(3, Some(home)));
+        fixture.at(second, |oracle, now| oracle.on_hint_refused(now, fallback, home, &key()));
+        fixture.excuse_of_missing_hint()
+    };
+    assert_eq!([excuse(1, 20), excuse(0, 20), excuse(1, 19)], [Some(Exemption::HintRefused), None, None]);
+}
+
+#[test]
+fn a_lost_copy_must_have_mattered_and_excuses_nothing_after_its_repair() {
+    for (place, excuse) in [(2, Some(Exemption::CopyLost)), (3, None)] {
+        let mut fixture = Fixture::new();
+        fixture.lose_key(place);
+        assert_eq!(fixture.excuse_of_missing_hint(), excuse);
+        assert_eq!(Fixture::new().excuse_of_stale_get(|fixture| fixture.lose_key(place)), excuse);
+    }
+    let lose_and_repair = |fixture: &mut Fixture| {
+        fixture.lose_key(2);
+        (0..3).for_each(|place| fixture.store(place, None));
+    };
+    assert_eq!(Fixture::new().excuse_of_stale_get(lose_and_repair), None);
+}
+
+#[test]
+fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_lost_it_since() {
+    let violations = |sent_second: u64, is_acknowledged| {
+        let mut fixture = Fixture::new();
+        let home = fixture.nodes[0];
+        let node = fixture.nodes[3];
+        let write = fixture.write;
+        let state = siblings(&[version(dot(1, 1), &[], 1)]);
+        let op = cartwheel_core::id::OpId(1);
+        let message = ReplicaMessage::Write { op, key: key(), siblings: state.clone(), owed: None, fence: 0 };
+        let requests = &mut fixture.oracle.known.replica_requests;
+        requests.on_message(sent_second * SECOND, node, &message);
+        if is_acknowledged {
+            requests.on_acknowledgement(node, op, home);
+        }
+        fixture.lose_key(0);
+        fixture.at(22, |oracle, now| {
+            oracle.handoff.on_write_acknowledged(now, &key(), write);
+            let removal = handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
+            oracle.check_last_copy(now, removal, &[vec![home]]);
+        });
+        fixture.oracle.findings.violations(Promise::HandoffSafe).count
+    };
+    assert_eq!([violations(19, true), violations(19, false), violations(21, true)], [0, 1, 1]);
+}
+
+#[test]
+fn a_handoff_needs_all_homes_of_the_moment_when_it_was_requested() {
+    let violations = |holders| {
+        let mut fixture = Fixture::new();
+        let node = fixture.nodes[3];
+        let state = siblings(&[version(dot(1, 1), &[], 1)]);
+        (0..holders).for_each(|place| fixture.store(place, None));
+        fixture.at(20, |oracle, now| {
+            oracle.handoff.on_drop_requested(now, node, &key());
+            let homes = oracle.handoff.receivers(node, &key()).unwrap();
+            let removal = handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
+            handoff::HandoffOracle::on_handoff(
+                now,
+                &oracle.known.losses,
+                removal,
+                &homes,
+                &mut oracle.findings,
+            );
+        });
+        fixture.oracle.findings.violations(Promise::HandoffSafe).count
+    };
+    assert_eq!([violations(3), violations(2)], [0, 1]);
+}
+
+#[test]
+fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
+    let violations = |is_repeated, written_at| {
+        let mut fixture = Fixture::new();
+        if is_repeated {
+            fixture.history.mark_repeated(fixture.write);
+        }
+        let scenario = Scenario { expiry: Some(Default::default()), ..fixture.scenario.clone() };
+        let mut expiry = expiry::ExpiryOracle::new(&scenario);
+        let ended = Version { written_at, expiry: Expiry(WallTime(1)), ..version(dot(1, 1), &[], 1) };
+        let ended = siblings(&[ended]);
+        let node = fixture.nodes[0];
+        fixture.at(20, |oracle, now| {
+            expiry.on_update(now, node, &key(), (&siblings(&[]), &ended), &mut oracle.findings);
+        });
+        fixture.oracle.findings.violations(Promise::Expires).count
+    };
+    assert_eq!(violations(true, WallTime(0)), 0);
+    assert_eq!(violations(false, WallTime(0)), 1);
+    assert_eq!(violations(true, WallTime(1)), 1);
+}
+
+#[test]
+fn a_restored_disk_with_the_latest_ring_is_no_rival() {
+    let excuse = |saved: fn(&Ring) -> Option<&Ring>| {
+        Fixture::new().excuse_of_stale_get(|fixture| {
+            fixture
+                .at(20, |oracle, now| oracle.overlap.on_ring_changed(now, NodeId(1), &mut oracle.findings));
+            fixture.oracle.overlap.on_disk_restored(saved(&fixture.ring));
+        })
+    };
+    assert_eq!([excuse(|_| None), excuse(|ring| Some(ring))], [Some(Exemption::RivalRings), None]);
+}
+
+#[test]
+fn old_data_may_be_kept_only_after_another_loss() {
+    let mut losses = losses::Losses::default();
+    losses.on_disk_lost(1, NodeId(1));
+    assert!(!losses.may_have_last_copy(NodeId(1)));
+    losses.on_disk_lost(2, NodeId(2));
+    assert!(losses.may_have_last_copy(NodeId(1)));
+}
+
+#[test]
+fn a_bucket_with_one_value_may_not_drop_a_write_without_a_rival() {
+    let mut findings = Findings::new(Policy::LastWriteWins);
+    let mut violations_after = |write, time| {
+        findings.one_value.on_version(&key(), (Some(WriteId(write)), dot(1, write)), WallTime(time));
+        findings.add_missing(
+            Promise::Regular,
+            &key(),
+            Missing::Write(WriteId(1)),
+            Default::default(),
+            String::new,
+        );
+        findings.violations(Promise::Regular).count
+    };
+    assert_eq!([violations_after(1, 10), violations_after(2, 20)], [1, 1]);
+}
+
+#[test]
+fn a_write_is_too_large_by_the_limit_of_the_scenario_and_not_by_that_of_its_node() {
+    let mut fixture = Fixture::new();
+    let disk = &mut fixture.processes[NodeIndex::from_id(fixture.nodes[0]).position()].disk;
+    let empty = Version { value: Value::Data(Default::default()), ..version(dot(1, 1), &[], 1) };
+    let merge = Update::Merge { siblings: siblings(&[empty]), owed: None, policy: Policy::KeepSiblings };
+    disk.apply(Ticket(1 << 40), &key(), &merge).unwrap();
+    let is_excused = |bytes| {
+        let value = Value::Data(vec![0_u8; bytes].into()).into();
+        let write = Write {
+            request: RequestId(2),
+            context: Context::EMPTY,
+            value,
+            written_at: WallTime(1),
+            expiry: Expiry::NEVER,
+        };
+        let coordinate = Box::new(Update::Coordinate {
+            write: Arc::new(write),
+            made: None,
+            mint: dot(2, 1).actor,
+            continuous_since: 1,
+            past_entries_max: 10,
+            owed: None,
+            policy: Policy::KeepSiblings,
+            flaw: None,
+        });
+        is_too_large(
+            &fixture.scenario.cluster,
+            disk,
+            &key(),
+            &Update::CoordinateWithin { siblings_bytes_max: 1, coordinate },
+        )
+    };
+    assert_eq!([is_excused(100), is_excused(101)], [false, true]);
+}
+
+#[test]
+fn a_lost_disk_is_no_first_start_in_a_founded_cluster() {
+    let mut fixture = Fixture::new();
+    let home = fixture.nodes[0];
+    let reader = fixture.nodes[1];
+    fixture.at(20, |Oracle { recovery, findings, .. }, now| {
+        recovery.on_disk_lost(now, home);
+        recovery.on_start(now, home, findings);
+        recovery.on_empty_reply(now, home, reader, &key(), findings);
+    });
+    assert_eq!(fixture.excuse(Promise::QuorumTruth), None);
+}

@@ -1,0 +1,99 @@
+//! The cases that the oracles checked, the violations they found, and the exemptions they used.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{Exemption, Ruling, Skip, Violation, ViolationKind};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Policy;
+
+use super::evidence::one_value::{Missing, OneValueBuckets};
+use crate::report::Violations;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+
+/// Starts building a violation observed at `node` at `at_ns`.
+pub fn found(kind: ViolationKind, node: NodeId, at_ns: u64) -> Violation {
+    Violation::of(kind).node(number(node)).at_ns(at_ns)
+}
+
+pub fn number(node: NodeId) -> u32 {
+    NodeIndex::from_id(node).number()
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Findings {
+    cases: [u64; Promise::ALL.len()],
+    violations: BTreeMap<Promise, Violations>,
+    /// The details of each example in `violations`.
+    pub facts: Vec<Violation>,
+    pub exemptions: BTreeMap<Exemption, u64>,
+    pub skipped: BTreeMap<Skip, u64>,
+    pub one_value: OneValueBuckets,
+}
+
+impl Findings {
+    /// `policy` is the cluster's default.
+    pub fn new(policy: Policy) -> Self {
+        Self { one_value: OneValueBuckets::new(policy), ..Self::default() }
+    }
+
+    /// Counts cases that an oracle checked, whatever the result.
+    pub fn count(&mut self, promise: Promise, cases: usize) {
+        self.cases[promise as usize] += cases as u64;
+    }
+
+    pub fn add(&mut self, promise: Promise, facts: Violation, what: impl FnOnce() -> String) {
+        let broken = self.violations.entry(promise).or_default();
+        broken.count += 1;
+        if broken.examples.len() < Violations::EXAMPLES_MAX {
+            let violation = self.facts.push_mut(facts.found_by(promise, what()));
+            broken.examples.push(violation.sentence.clone());
+        }
+    }
+
+    /// Adds a violation for a missing write, unless `key`'s single-value bucket may have dropped it.
+    pub fn add_missing(
+        &mut self,
+        promise: Promise,
+        key: &Key,
+        missing: Missing<'_>,
+        facts: Violation,
+        what: impl FnOnce() -> String,
+    ) {
+        if self.one_value.may_have_dropped(key, missing) {
+            self.exempt(Exemption::OneValueBucket);
+        } else {
+            self.add(promise, facts.key(key), what);
+        }
+    }
+
+    /// Counts a case as skipped if `reason` applies. Returns `applies`.
+    pub fn skip_if(&mut self, applies: bool, reason: Skip) -> bool {
+        if applies {
+            self.skip(reason);
+        }
+        applies
+    }
+
+    pub fn skip(&mut self, reason: Skip) {
+        *self.skipped.entry(reason).or_default() += 1;
+    }
+
+    pub fn exempt(&mut self, exemption: Exemption) {
+        *self.exemptions.entry(exemption).or_default() += 1;
+    }
+
+    pub fn violations(&self, promise: Promise) -> Violations {
+        self.violations.get(&promise).cloned().unwrap_or_default()
+    }
+
+    pub fn ruling(&self, promise: Promise) -> Ruling {
+        self.violations(promise).ruling(self.cases[promise as usize], promise.lack_of_cases())
+    }
+
+    #[cfg(test)]
+    pub fn examples(&self, promise: Promise) -> &[String] {
+        self.violations.get(&promise).map_or(&[], |broken| &broken.examples)
+    }
+}

@@ -1,0 +1,175 @@
+//! Part of `RingConverge`: a node notices when its disk is missing an update that it acknowledged to a peer.
+//! Once that peer has answered its greeting, the node must not serve without having noticed.
+//!
+//! Peers keep this evidence only in memory, and drop it when the node reports a loss. Only each node's first
+//! loss is therefore checked, and only until either node stops.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::StoreMark;
+
+use crate::oracles::Findings;
+use crate::oracles::findings::{found, number};
+use crate::scenario::promise::Promise;
+use crate::util::lookup::Lookup;
+use crate::util::words::seconds;
+
+#[derive(Debug, Default)]
+pub struct OldCopyOracle {
+    /// The last acknowledgement that the first node received from the second.
+    acknowledged: Lookup<(NodeId, NodeId), StoreMark>,
+    /// The nodes that have been missing data before.
+    judged: BTreeSet<NodeId>,
+    /// The running nodes that are missing data and do not know it.
+    unaware: BTreeMap<NodeId, Unaware>,
+}
+
+#[derive(Debug)]
+struct Unaware {
+    boot: u64,
+    witnesses: BTreeMap<NodeId, Witness>,
+}
+
+/// The progress of a peer that received an acknowledgement of the missing data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Witness {
+    Silent,
+    /// It received a greeting from the current boot.
+    Greeted,
+    /// It then sent a greeting with this mark.
+    Answered(Option<StoreMark>),
+    /// Its answer arrived at this time.
+    Heard(u64),
+}
+
+impl OldCopyOracle {
+    pub fn on_acknowledged(&mut self, peer: NodeId, node: NodeId, mark: StoreMark) {
+        self.acknowledged.insert((peer, node), mark);
+    }
+
+    /// Called when `node` starts. `held` describes what its disk holds.
+    pub fn on_start(&mut self, node: NodeId, held: StoreMark) {
+        let mut witnesses = BTreeMap::new();
+        self.acknowledged.retain(|(peer, of), mark| {
+            if *of == node && mark.store == held.store && mark.commits > held.commits {
+                witnesses.insert(*peer, mark.boot < held.boot);
+            }
+            true
+        });
+        // A copy that reuses a boot count is detected by that count instead.
+        if !witnesses.is_empty()
+            && self.judged.insert(node)
+            && witnesses.values().all(|is_earlier| *is_earlier)
+        {
+            let witnesses = witnesses.into_keys().map(|peer| (peer, Witness::Silent)).collect();
+            self.unaware.insert(node, Unaware { boot: held.boot, witnesses });
+        }
+    }
+
+    pub fn on_stop(&mut self, node: NodeId) {
+        self.acknowledged.retain(|(peer, _), _| *peer != node);
+        self.unaware.remove(&node);
+        for unaware in self.unaware.values_mut() {
+            unaware.witnesses.remove(&node);
+        }
+    }
+
+    /// Called when `node` reports a stale disk, or has recovered data.
+    pub fn on_noticed(&mut self, node: NodeId) {
+        self.judged.insert(node);
+        self.unaware.remove(&node);
+    }
+
+    pub fn on_greeting_sent(&mut self, from: NodeId, to: NodeId, yours: Option<StoreMark>) {
+        if let Some(witness @ Witness::Greeted) = self.witness(to, from) {
+            *witness = Witness::Answered(yours);
+        }
+    }
+
+    pub fn on_greeting_received(
+        &mut self,
+        at_ns: u64,
+        from: NodeId,
+        to: NodeId,
+        mine: StoreMark,
+        yours: Option<StoreMark>,
+    ) {
+        let is_present_boot = self.unaware.get(&from).is_some_and(|unaware| unaware.boot == mine.boot);
+        if let Some(witness @ Witness::Silent) = self.witness(from, to).filter(|_| is_present_boot) {
+            *witness = Witness::Greeted;
+        }
+        if let Some(witness) = self.witness(to, from).filter(|witness| **witness == Witness::Answered(yours))
+        {
+            *witness = Witness::Heard(at_ns);
+        }
+    }
+
+    fn witness(&mut self, node: NodeId, peer: NodeId) -> Option<&mut Witness> {
+        self.unaware.get_mut(&node)?.witnesses.get_mut(&peer)
+    }
+
+    /// Must be called between node inputs. A node that `is_recovering` has noticed the loss some other way.
+    pub fn inspect(
+        &mut self,
+        is_recovering: impl Fn(NodeId) -> bool,
+        serves: impl Fn(NodeId) -> bool,
+        findings: &mut Findings,
+    ) {
+        self.unaware.retain(|node, _| !is_recovering(*node));
+        self.unaware.retain(|node, unaware| {
+            let heard = unaware.witnesses.iter().find_map(|(peer, witness)| match witness {
+                Witness::Heard(at_ns) => Some((*peer, *at_ns)),
+                _ => None,
+            });
+            let Some((peer, at_ns)) = heard.filter(|_| serves(*node)) else { return true };
+            let facts = found(ViolationKind::Other, *node, at_ns).peer(number(peer));
+            findings.add(Promise::RingConverge, facts, || {
+                format!(
+                    "{node} lacks updates that it had acknowledged to {peer}, and did not notice that when {peer} answered at {}",
+                    seconds(at_ns)
+                )
+            });
+            false
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::id::StoreId;
+
+    use super::*;
+
+    const NODE: NodeId = NodeId(1);
+    const PEER: NodeId = NodeId(2);
+
+    /// The node has acknowledged ten commits, starts with `commits`, and exchanges greetings with the peer.
+    fn is_reported(commits: u64, meanwhile: fn(&mut OldCopyOracle)) -> bool {
+        let mark = |boot, commits| StoreMark { store: StoreId(1), boot, commits };
+        let mut oracle = OldCopyOracle::default();
+        oracle.on_acknowledged(PEER, NODE, mark(1, 10));
+        oracle.on_start(NODE, mark(2, commits));
+        oracle.on_greeting_received(0, NODE, PEER, mark(2, commits), None);
+        oracle.on_greeting_sent(PEER, NODE, None);
+        oracle.on_greeting_received(0, PEER, NODE, mark(1, 0), None);
+        meanwhile(&mut oracle);
+        let mut findings = Findings::default();
+        oracle.inspect(|_| false, |_| false, &mut findings);
+        assert_eq!(
+            findings.violations(Promise::RingConverge).count,
+            0,
+            "a node that does not serve has time"
+        );
+        oracle.inspect(|_| false, |_| true, &mut findings);
+        findings.violations(Promise::RingConverge).count > 0
+    }
+
+    #[test]
+    fn a_node_that_has_lost_an_acknowledged_update_must_notice_it() {
+        assert!(is_reported(9, |_| {}));
+        assert!(!is_reported(9, |oracle| oracle.on_noticed(NODE)));
+        assert!(!is_reported(10, |_| {}));
+    }
+}

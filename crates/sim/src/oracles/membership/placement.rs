@@ -1,0 +1,197 @@
+//! The `Placement` invariant: each ring version distributes the partitions correctly, and at the end each
+//! record is on one of its homes.
+//!
+//! When a ring version takes effect, the oracle checks that:
+//!
+//! - Each partition has N distinct homes, if there are at least N owners.
+//! - Partitions move only to active members. If a new owner is declared dead in the meantime, it is replaced
+//!   after the move.
+//! - The ring lists distinct homes for each partition.
+//! - A partition's new homes span as many zones as possible.
+//! - If all members have equal shares, their partition counts differ by at most [`IMBALANCE_MAX`], or by as
+//!   much as in the first ring. The scenario defines that ring, and a joining node can take over another
+//!   node's position in it.
+//!
+//! Nodes that have left are not checked at the end.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::Cluster;
+use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
+
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+/// The maximum difference between the partition counts of two members with equal shares. Determined
+/// empirically (see [`cartwheel_core::ring::claim_homes`]).
+const IMBALANCE_MAX: usize = 2;
+
+#[derive(Debug, Default)]
+pub struct PlacementOracle {
+    first_imbalance: usize,
+    checked: BTreeSet<RingVersion>,
+    layouts: BTreeSet<Vec<NodeId>>,
+}
+
+impl PlacementOracle {
+    /// Checks the ring version of `node` if it is new.
+    pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
+        let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else { return };
+        let version = cluster.ring.version();
+        if version.epoch.0 == 0 || !self.checked.insert(version) {
+            return;
+        }
+        let homes = cluster.ring.next_homes().unwrap_or(cluster.ring.homes());
+        // Nodes that start with a saved ring report no change until they copy data for the next one.
+        if version.epoch.0 <= RingEpoch::FIRST.0 + 1 {
+            self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
+        }
+        let is_copying = cluster.ring.phase() == Some(Phase::Copying);
+        let imbalance = imbalance(homes);
+        // A cancel returns to homes that were chosen for earlier shares.
+        let is_new = self.layouts.insert(homes.to_vec());
+        let is_uneven = (is_new || is_copying)
+            && imbalance > self.first_imbalance.max(IMBALANCE_MAX)
+            && has_equal_shares(cluster, homes);
+        let problem = (!has_distinct_homes(&cluster.ring, snapshot.n))
+            .then(|| "a partition has fewer homes than N".to_string())
+            .or_else(|| find_non_member(cluster, homes).filter(|_| is_copying))
+            .or_else(|| find_crowded_zone(cluster, homes).filter(|_| is_copying))
+            .or_else(|| find_double_home(homes, cluster.ring.partitions() as usize))
+            .or_else(|| {
+                is_uneven.then(|| format!("one node holds {imbalance} more partitions than another"))
+            });
+        if let Some(problem) = problem {
+            let at = seconds(snapshot.at_ns);
+            let facts = found(ViolationKind::WrongRing, node, snapshot.at_ns).detail(&problem);
+            findings.add(Promise::Placement, facts, || {
+                format!("{node} uses the ring of {version} since {at}, in which {problem}")
+            });
+        }
+    }
+
+    /// Checks at the end of a run that each record is on one of its homes. `ring` is the final ring of all
+    /// nodes.
+    pub fn finish(snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
+        for (node, process) in
+            NodeIndex::all(snapshot.processes.len()).map(NodeIndex::id).zip(snapshot.processes)
+        {
+            let status = process.status().and_then(|status| status.cluster().status(node));
+            if !process.exists || status.is_none_or(|status| status.is_gone()) {
+                continue;
+            }
+            let stray = |key: &&Key| !ring.is_home(node, key.token(), snapshot.n);
+            if let Some(key) = process.disk.keys().find(stray) {
+                let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+                findings.add(Promise::Placement, facts, || {
+                    format!("at the end {node} holds {key} but is not one of its homes")
+                });
+            }
+        }
+    }
+}
+
+/// A ring with fewer than `n` owners needs only as many homes as it has owners.
+fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
+    let count = |homes: &[NodeId]| homes.iter().collect::<BTreeSet<_>>().len().min(usize::from(n));
+    let homes_min = count(ring.homes()).min(count(ring.next_homes().unwrap_or(ring.homes())));
+    let homes_min = ring.n_of_sets().into_iter().map(usize::from).fold(homes_min, usize::min);
+    let fits = |homes: &[NodeId]| count(homes) == homes.len() && homes.len() >= homes_min;
+    (0..ring.partitions()).map(Partition).all(|partition| {
+        let placement = ring.partition_placement(partition, n);
+        fits(placement.list.homes()) && placement.joint.is_none_or(|joint| fits(joint.homes()))
+    })
+}
+
+fn find_crowded_zone(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
+    let zone_of = |node: &NodeId| cluster.members.get(node).map(|member| &member.share.value.zone);
+    let zones: Vec<_> = homes.iter().map(zone_of).collect();
+    let n = homes.len() / cluster.ring.partitions() as usize;
+    // A replacement takes over one node's positions unchanged, even in a ring from an earlier release.
+    if cluster.ring.homes_of_all(n as u8).iter().map(zone_of).eq(zones.iter().copied()) {
+        return None;
+    }
+    let wanted = BTreeSet::from_iter(&zones).len().min(n);
+    let partition = zones.chunks(n).position(|zones| BTreeSet::from_iter(zones).len() < wanted)?;
+    Some(format!("the homes of partition {partition} lie in fewer than {wanted} zones"))
+}
+
+fn find_non_member(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
+    let is_member = |home: &&NodeId| cluster.status(**home).is_some_and(|status| status.is_active());
+    let home = homes.iter().find(|home| !is_member(home))?;
+    Some(format!("{home} is a home of a partition but is not a member"))
+}
+
+/// Returns whether all members have equal shares. `homes` count too, because one of them may have started
+/// leaving since the ring was created.
+fn has_equal_shares(cluster: &Cluster, homes: &[NodeId]) -> bool {
+    let nodes = cluster.claimants().chain(homes.iter().copied());
+    let mut shares = nodes.filter_map(|node| Some(&cluster.members.get(&node)?.share.value));
+    let first = shares.next();
+    shares.all(|share| Some(share) == first)
+}
+
+/// Finds a partition that lists a home twice. `homes` is the concatenation of each partition's homes.
+fn find_double_home(homes: &[NodeId], partitions: usize) -> Option<String> {
+    homes.chunks(homes.len() / partitions).enumerate().find_map(|(partition, homes)| {
+        let twice = homes.iter().find(|home| homes.iter().filter(|other| other == home).count() > 1)?;
+        Some(format!("partition {partition} has {twice} as a home twice"))
+    })
+}
+
+/// Returns the largest difference between two nodes' partition counts.
+fn imbalance(homes: &[NodeId]) -> usize {
+    let mut kept: BTreeMap<NodeId, usize> = BTreeMap::new();
+    homes.iter().for_each(|home| *kept.entry(*home).or_default() += 1);
+    kept.values().max().zip(kept.values().min()).map_or(0, |(most, least)| most - least)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn homes_are_distinct() {
+        let find = |nodes: [u64; 8]| find_double_home(&nodes.map(NodeId), 4);
+        assert_eq!(find([1, 2, 3, 4, 1, 2, 3, 4]), None);
+        assert_eq!(find([1, 2, 3, 4, 1, 2, 3, 3]), Some("partition 3 has n3 as a home twice".into()));
+    }
+
+    #[test]
+    fn the_imbalance_is_the_difference_between_two_nodes() {
+        assert_eq!(imbalance(&[1, 2, 3, 4, 1, 2, 3, 4].map(NodeId)), 0);
+        assert_eq!(imbalance(&[1, 2, 1, 3, 1, 4, 1, 2].map(NodeId)), 3);
+    }
+
+    #[test]
+    fn homes_must_use_all_zones() {
+        let mut cluster = Cluster::new_node(&Ring::new(&[1, 2].map(NodeId), 8, 2).unwrap(), 2);
+        for (node, zone) in [(1, 1), (2, 1), (3, 2)] {
+            cluster
+                .members
+                .update(NodeId(node), |member| member.share.value = crate::scenario::share(1, zone));
+        }
+        let find = |homes: [u64; 4]| find_crowded_zone(&cluster, &homes.map(NodeId).repeat(4));
+        assert_eq!(find([1, 3, 3, 2]), None);
+        assert_eq!(find([1, 3, 1, 2]).unwrap(), "the homes of partition 1 lie in fewer than 2 zones");
+    }
+
+    #[test]
+    fn only_members_may_be_homes() {
+        let members = [NodeId(1), NodeId(2)];
+        let ring = Ring::new(&members, 8, 2).unwrap();
+        let cluster = Cluster::founded(&members, ring, 2, &BTreeMap::new());
+        assert_eq!(find_non_member(&cluster, &members), None);
+        assert_eq!(
+            find_non_member(&cluster, &[NodeId(1), NodeId(3)]),
+            Some("n3 is a home of a partition but is not a member".into())
+        );
+    }
+}

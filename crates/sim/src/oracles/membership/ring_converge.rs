@@ -1,0 +1,224 @@
+//! The `RingConverge` invariant: all nodes eventually agree on the members and the ring, and none reverts to
+//! an earlier state.
+//!
+//! While a node runs, the ring's epoch, every member's status and every known boot count may only increase.
+//!
+//! At the end of a run, once the cluster has had time to settle, the oracle checks that:
+//!
+//! - All serving nodes agree on the cluster state.
+//! - No ring change is in progress.
+//! - No member that all serving nodes knew to have left has returned.
+//! - The members know the current boot count of each running node.
+//!
+//! A node may quarantine its store only if the store really is stale.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Violation, ViolationKind};
+use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::membership::{Cluster, Members};
+
+use crate::oracles::Findings;
+use crate::oracles::findings::{found, number};
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Debug, Default)]
+pub struct RingConvergeOracle {
+    views: BTreeMap<NodeId, MembershipView>,
+    /// The members that all serving nodes knew to have left.
+    departed: BTreeSet<NodeId>,
+    /// How often a node was started on each store, including copies of the store.
+    starts: BTreeMap<StoreId, u64>,
+}
+
+/// One node's view of the cluster state. Only views from the same `start` of the node are comparable.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct MembershipView {
+    start: u32,
+    epoch: u64,
+    members: Members,
+}
+
+impl MembershipView {
+    fn of(start: u32, cluster: &Cluster) -> Self {
+        Self { start, epoch: cluster.ring.epoch().0, members: cluster.members.clone() }
+    }
+
+    /// Describes the first value that is lower than in `before`. A crash may lose recent changes, which is
+    /// allowed.
+    fn find_regression(&self, before: &Self) -> Option<String> {
+        if self.start != before.start {
+            return None;
+        }
+        if self.epoch < before.epoch {
+            return Some(format!("the ring went from epoch {} back to {}", before.epoch, self.epoch));
+        }
+        let status = |node: &NodeId| self.members.get(node).map(|member| member.status);
+        if let Some((node, member)) =
+            before.members.iter().find(|(node, member)| status(node) < Some(member.status))
+        {
+            let now = status(node).map_or("unknown".into(), |status| status.to_string());
+            return Some(format!("{node} was {} and is {now}", member.status));
+        }
+        before.members.iter().find_map(|(node, member)| {
+            let number = |store| Some(self.members.get(node)?.boots.get(store)?.number);
+            let (_, boot) = member.boots.iter().find(|(store, boot)| number(*store) < Some(boot.number))?;
+            Some(format!("boot {} of {node} is not known any more", boot.number))
+        })
+    }
+}
+
+impl RingConvergeOracle {
+    pub fn on_start(&mut self, store: StoreId) {
+        *self.starts.entry(store).or_default() += 1;
+    }
+
+    /// Called when `node` quarantines its store as stale. Either it must have lost data, or another copy must
+    /// have been started more often.
+    pub fn on_store_quarantined(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        has_lost: bool,
+        findings: &mut Findings,
+    ) {
+        let disk = snapshot.disk(node);
+        if !has_lost && self.starts.get(&disk.store).is_none_or(|starts| *starts <= disk.boots) {
+            let facts = found(ViolationKind::StorePutAside, node, snapshot.at_ns);
+            findings.add(Promise::RingConverge, facts, || {
+                let at = seconds(snapshot.at_ns);
+                let boots = disk.boots;
+                format!(
+                    "at {at}, {node} quarantines its store, whose boot count is {boots}, although \
+                     there is no newer copy of it"
+                )
+            });
+        }
+    }
+
+    pub fn check_node(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
+        let process = &snapshot.processes[NodeIndex::from_id(node).position()];
+        let Some(running) = &process.node else { return };
+        let now = MembershipView::of(process.starts, running.status().cluster());
+        let before = self.views.insert(node, now.clone());
+        if let Some(what) = before.and_then(|before| now.find_regression(&before)) {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+            findings.add(Promise::RingConverge, facts, || {
+                format!("at {}, in the view of {node}, {what}", seconds(snapshot.at_ns))
+            });
+        }
+    }
+
+    pub fn record_departures(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        if !snapshot.statuses().any(|status| status.cluster().members.has_gone()) {
+            return;
+        }
+        let all = serving_nodes(snapshot);
+        let Some((_, first)) = all.first() else { return };
+        let gone = first.members.iter().filter(|(_, member)| member.status.is_gone()).map(|(node, _)| *node);
+        let to_all = |node: &NodeId| {
+            all.iter().all(|(_, cluster)| cluster.status(*node).is_some_and(|status| status.is_gone()))
+        };
+        self.departed.extend(gone.filter(to_all));
+    }
+
+    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let all = serving_nodes(snapshot);
+        let mut add =
+            |facts, what: String| findings.add(Promise::RingConverge, facts, || format!("at the end {what}"));
+        for pair in all.windows(2) {
+            let [(one, known), (other, also)] = pair else { continue };
+            if known.digest() != also.digest() {
+                let facts =
+                    Violation::of(ViolationKind::Disagreement).node(number(*one)).peer(number(*other));
+                add(facts, format!("{one} and {other} disagree on the cluster's state"));
+            }
+        }
+        for (node, cluster) in &all {
+            let facts = || Violation::of(ViolationKind::Other).node(number(*node));
+            if let Some(phase) = cluster.ring.phase() {
+                add(facts(), format!("{node} is {phase:?}"));
+            }
+            let is_back = |gone: &&NodeId| !cluster.status(**gone).is_some_and(|status| status.is_gone());
+            if let Some(back) = self.departed.iter().find(is_back) {
+                add(facts(), format!("{back}, which had left, is back in the view of {node}"));
+            }
+            let disk = snapshot.disk(*node);
+            let boot = cluster.members.get(node).and_then(|member| member.boots.get(&disk.store));
+            if boot.is_none_or(|boot| boot.number < disk.boots) {
+                let boots = disk.boots;
+                let known = boot.map(|boot| boot.number);
+                add(
+                    facts(),
+                    format!("the boot count of {node} is {boots}, but its cluster state has {known:?}"),
+                );
+            }
+        }
+    }
+}
+
+/// Returns each serving node's view of the cluster state.
+fn serving_nodes<'a>(snapshot: &ClusterSnapshot<'a>) -> Vec<(NodeId, &'a Cluster)> {
+    let running = NodeIndex::all(snapshot.processes.len())
+        .map(NodeIndex::id)
+        .zip(snapshot.processes)
+        .filter(|(_, process)| process.exists);
+    let status = running.filter_map(|(node, process)| Some((node, process.status()?)));
+    status.filter(|(_, status)| status.serves()).map(|(node, status)| (node, status.cluster())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::membership::{LastBoot, MemberStatus};
+    use cartwheel_core::ring::Ring;
+
+    use super::*;
+
+    fn cluster(change: impl FnOnce(&mut Cluster)) -> Cluster {
+        let members = [NodeId(1), NodeId(2)];
+        let ring = Ring::new(&members, 8, 2).unwrap();
+        let mut cluster = Cluster::founded(&members, ring, 2, &BTreeMap::new());
+        change(&mut cluster);
+        cluster
+    }
+
+    #[test]
+    fn a_running_node_never_returns_to_an_earlier_state() {
+        let base = MembershipView::of(1, &cluster(|_| {}));
+        let removed = MembershipView::of(
+            1,
+            &cluster(|cluster| {
+                cluster.members.update(NodeId(2), |member| member.status = MemberStatus::Removed);
+            }),
+        );
+        let moved = MembershipView::of(
+            1,
+            &cluster(|cluster| {
+                cluster.ring = cluster.ring.moving_to(vec![NodeId(1); 8]);
+            }),
+        );
+        let booted = MembershipView::of(
+            1,
+            &cluster(|cluster| {
+                let boots = [(StoreId(1), LastBoot::new(3, 1))].into();
+                cluster.members.update(NodeId(1), |member| member.boots = boots);
+            }),
+        );
+        for (later, back) in [
+            (&removed, "n2 was removed and is member"),
+            (&moved, "the ring went from epoch 2 back to 1"),
+            (&booted, "boot 3 of n1 is not known any more"),
+        ] {
+            assert_eq!(later.find_regression(&base), None);
+            assert_eq!(base.find_regression(later), Some(back.into()));
+            assert_eq!(
+                MembershipView { start: 2, ..base.clone() }.find_regression(later),
+                None,
+                "a crash may forget"
+            );
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! The `NewHomesWhole` invariant: gets switch to a partition's new homes only once those durably hold what
+//! the old homes had.
+//!
+//! New homes fetch a partition after every member has learned of the change. The oracle therefore records the
+//! old homes' records whenever a member learns of it, and inspects the new homes' disks as soon as any node
+//! takes the next step. This needs no client get, and gives anti-entropy no time to hide a gap.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::{Phase, Ring, RingVersion};
+use cartwheel_core::version::Siblings;
+
+use crate::oracles::Findings;
+use crate::oracles::evidence::losses::Losses;
+use crate::oracles::evidence::one_value::Missing;
+use crate::oracles::findings::{found, number};
+use crate::oracles::requests::durable::{Claim, covers};
+use crate::oracles::versions::ledger::LedgerOracle;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::{join, seconds};
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Debug, Default)]
+pub struct RingStepOracle {
+    /// Each change, keyed by the ring version of its next step. The entry is `None` once checked.
+    changes: BTreeMap<RingVersion, Option<RingChange>>,
+}
+
+#[derive(Debug)]
+struct RingChange {
+    ring: Ring,
+    began_ns: u64,
+    informed_members: BTreeSet<NodeId>,
+    /// The old homes' durable records at the time the last of these members learned of the change.
+    records: Vec<(NodeId, Key, Siblings)>,
+}
+
+impl RingStepOracle {
+    pub fn on_ring_changed(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        losses: &Losses,
+        ledger: &LedgerOracle,
+        node: NodeId,
+        findings: &mut Findings,
+    ) {
+        let Some(ring) = snapshot.ring(node) else { return };
+        if ring.phase() == Some(Phase::Copying) {
+            let (informed_members, records) = Default::default();
+            let new = || {
+                Some(RingChange { ring: ring.clone(), began_ns: snapshot.at_ns, informed_members, records })
+            };
+            // Nobody waits for a non-member, so it may learn of the change after fetching has started.
+            let is_awaited = snapshot.status(node).is_some_and(|status| status.cluster().is_active(node))
+                && !is_gone(snapshot, node);
+            if let Some(change) = self.changes.entry(ring.advanced().version()).or_insert_with(new)
+                && is_awaited
+                && change.informed_members.insert(node)
+            {
+                change.note_records(snapshot);
+            }
+            return;
+        }
+        // A single merge of two cluster states can take both remaining steps.
+        let is_due = |version: RingVersion, change: &RingChange| {
+            version == ring.version() || change.ring.advanced().advanced().version() == ring.version()
+        };
+        for (version, entry) in &mut self.changes {
+            if let Some(mut change) = entry.take_if(|change| is_due(*version, change)) {
+                change.records.retain(|(_, key, _)| !ledger.owns(key));
+                change.check(snapshot, losses, node, findings);
+            }
+        }
+    }
+}
+
+impl RingChange {
+    fn note_records(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        self.records.clear();
+        for old in self.ring.members() {
+            let disk = snapshot.disk(*old);
+            let moves = |key: &&Key| {
+                let (new_homes, old_homes) = self.ring.transfer(self.ring.partition(key.token()), snapshot.n);
+                !new_homes.is_empty() && old_homes.contains(old)
+            };
+            self.records
+                .extend(disk.keys().filter(moves).map(|key| (*old, key.clone(), disk.durable(key).clone())));
+        }
+    }
+
+    fn check(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, node: NodeId, findings: &mut Findings) {
+        let since_ns = self.began_ns;
+        for (old, key, state) in &self.records {
+            // A forgotten write has left all disks, and there is no longer any record of what replaced it.
+            let is_forgotten = |version| {
+                snapshot.truth.of_version(version).is_some_and(|write| snapshot.truth.is_forgotten(write))
+            };
+            let state = &Siblings::from_versions(
+                state.versions().iter().filter(|version| !is_forgotten(*version)).cloned().collect(),
+            );
+            let is_still_there = !findings.skip_if(losses.is_lost_since(since_ns, *old, key), Skip::DataLost)
+                && covers(snapshot.truth, snapshot.disk(*old).read(key), state);
+            if !is_still_there || findings.skip_if(is_gone(snapshot, *old), Skip::ClusterChanged) {
+                continue;
+            }
+            findings.count(Promise::NewHomesWhole, 1);
+            let lacks = |new: &NodeId| {
+                !Claim { node: *new, key, state, since_ns }.holds(snapshot, losses)
+                    && !is_gone(snapshot, *new)
+            };
+            let (new_homes, _) = self.ring.transfer(self.ring.partition(key.token()), snapshot.n);
+            if let Some(new) = new_homes.into_iter().find(lacks) {
+                let facts = found(ViolationKind::Other, node, snapshot.at_ns).peer(number(new));
+                findings.add_missing(Promise::NewHomesWhole, key, Missing::State(state), facts, || {
+                    let writes = join(snapshot.truth.of_siblings(state), "+");
+let at = seconds(snapshot.at_ns);
+                    format!("{node} switched to the new homes at {at}, but {new} lacks {writes} of {key}, which the old home {old} had")
+                });
+            }
+        }
+    }
+}
+
+/// Returns whether `node` was destroyed, or any node considers it gone.
+fn is_gone(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
+    !snapshot.processes[NodeIndex::from_id(node).position()].exists
+        || snapshot.statuses().any(|status| status.cluster().is_gone(node))
+}

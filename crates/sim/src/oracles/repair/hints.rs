@@ -1,0 +1,224 @@
+//! The `HintLive` invariant: a hint is delivered in time if its home is up and reachable in both directions.
+//!
+//! The oracle inspects all disks periodically. A hint is deliverable while both its holder and its home are
+//! up, their disks work, and no fault affects the links between them. The oracle reports a hint that stays
+//! deliverable for longer than the limit. The timer restarts when the key's state changes.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Digest;
+
+use crate::oracles::Findings;
+use crate::oracles::findings::{found, number};
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+/// The number of hints delivered to one home at a time (`hint_batch_max`, which no scenario sets).
+const PAGE_KEYS_MAX: u64 = 64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
+pub struct DeliveryLimit {
+    attempt_ns: u64,
+    attempts: u64,
+    page_ns: u64,
+    /// The time per record while background work is throttled to its minimum rate, or zero without
+    /// throttling.
+    record_ns: u64,
+}
+
+/// While background work is throttled to its minimum rate, hint delivery shares that rate with anti-entropy
+/// and handoff, and a failed delivery uses it again. Each record may therefore take this many times as long.
+const BACKGROUND_SHARE: u64 = 4;
+/// The number of records that anti-entropy and handoff may process before a delivery pass gets its turn.
+const BACKGROUND_QUEUE: u64 = 200;
+
+impl DeliveryLimit {
+    /// Derives the limit from the settings of `scenario`.
+    ///
+    /// One attempt takes at most the sum of: a pass that gets no reply; the pause after it; and, because the
+    /// home is then suspected, the pause until it is pinged and the pause until the next pass. An
+    /// acknowledged page takes at most as long as a pass waits for replies.
+    ///
+    /// Without message loss, three attempts can fail: the pass that was already running, one that hits the
+    /// tail of the latency distribution, and one that races with a write. With loss (one message in fifty, in
+    /// each direction), nine failures in a row are less likely than one in 10^12. The limit also allows for
+    /// clock drift.
+    pub fn of(scenario: &Scenario) -> Self {
+        let cluster = &scenario.cluster;
+        let pause = cluster.hint_interval.ns();
+        let wait = cluster.request_timeout.ns();
+        let drifted = |ns: u64| ns + ns / 1_000_000 * u64::from(scenario.clock.drift_max_ppm) * 3 / 2;
+        let attempts = if scenario.network.loss.value() == 0.0 { 4 } else { 9 };
+        let throttled = cluster.background_latency_target.0.is_some();
+        let record_ns = if throttled { 1_000_000_000 / u64::from(cluster.background_rate_min) } else { 0 };
+        let attempt_ns = drifted(wait + 3 * pause);
+        Self { attempt_ns, attempts, page_ns: drifted(wait), record_ns: drifted(record_ns) }
+    }
+
+    /// Returns the time limit for all hints of a home. The node stores `keys` hints for it, and `all` hints
+    /// in total.
+    pub fn ns(self, keys: usize, all: usize) -> u64 {
+        self.attempts * self.attempt_ns
+            + (keys as u64).div_ceil(PAGE_KEYS_MAX) * self.page_ns
+            + (all as u64 * BACKGROUND_SHARE + BACKGROUND_QUEUE) * self.record_ns
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct HintOracle {
+    limit: DeliveryLimit,
+    pending: BTreeMap<(NodeId, NodeId, Key), PendingHint>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct PendingHint {
+    state: Digest,
+    since_ns: u64,
+    /// The largest limit since `since_ns`. A hint waits for older ones, which may be gone by now.
+    limit_ns: u64,
+    is_reported: bool,
+}
+
+#[derive(Clone, Debug)]
+struct FoundHint {
+    holder: NodeId,
+    home: NodeId,
+    key: Key,
+    state: Digest,
+    /// Since when the hint has been deliverable, or `None` if it is not deliverable now.
+    deliverable_since: Option<u64>,
+    limit_ns: u64,
+}
+
+impl HintOracle {
+    pub fn new(limit: DeliveryLimit) -> Self {
+        Self { limit, pending: BTreeMap::new() }
+    }
+
+    pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        let mut found = Vec::new();
+        for (holder, process) in NodeIndex::all(snapshot.processes.len()).zip(snapshot.processes) {
+            for (&home, keys) in &process.disk.hint_index {
+                let deliverable_since = deliverable_since(snapshot, holder, NodeIndex::from_id(home));
+                let limit_ns = self.limit.ns(keys.len(), process.disk.hints());
+                let holder = holder.id();
+                found.extend(keys.iter().map(|key| {
+                    let state = process.disk.read(key).digest();
+                    let key = key.clone();
+                    FoundHint { holder, home, key, state, deliverable_since, limit_ns }
+                }));
+            }
+        }
+        self.check(snapshot.at_ns, found, findings);
+    }
+
+    fn check(&mut self, now_ns: u64, hints: Vec<FoundHint>, findings: &mut Findings) {
+        findings
+            .count(Promise::HintLive, hints.iter().filter(|hint| hint.deliverable_since.is_some()).count());
+        let before = std::mem::take(&mut self.pending);
+        for FoundHint { holder, home, key, state, deliverable_since, limit_ns } in hints {
+            let name = (holder, home, key);
+            let unchanged = before.get(&name).filter(|pending| pending.state == state).copied();
+            let mut pending =
+                unchanged.unwrap_or(PendingHint { state, since_ns: now_ns, limit_ns, is_reported: false });
+            if findings.skip_if(deliverable_since.is_none(), Skip::Unreachable) {
+                pending.since_ns = now_ns;
+            }
+            pending.limit_ns = pending.limit_ns.max(limit_ns);
+            let limit_ns = pending.limit_ns;
+            let deliverable = deliverable_since.map(|clear| clear.max(pending.since_ns));
+            if let Some(since) = deliverable.filter(|since| !pending.is_reported && now_ns > since + limit_ns)
+            {
+                pending.is_reported = true;
+                let facts = found(ViolationKind::HintLeft, holder, now_ns).peer(number(home)).key(&name.2);
+                findings.add(Promise::HintLive, facts, || {
+                    let now = seconds(now_ns);
+let since = seconds(since);
+let limit = seconds(limit_ns);
+                    format!(
+                        "{holder} still has a hint with {} for {home} at {now}, and could have delivered it since \
+                         {since}: longer than {limit}",
+                        name.2
+                    )
+                });
+            }
+            self.pending.insert(name, pending);
+        }
+    }
+}
+
+/// Returns since when `holder` has been able to deliver hints to `home`: both nodes are serving, their disks
+/// work, and both links are fault-free. Returns `None` if it cannot deliver them now.
+fn deliverable_since(snapshot: &ClusterSnapshot<'_>, holder: NodeIndex, home: NodeIndex) -> Option<u64> {
+    let member = |node: NodeIndex| {
+        snapshot.processes.get(node.position()).filter(|process| process.takes_part(snapshot.at_ns))
+    };
+    let well_since = |node: NodeIndex| member(node)?.well_since(snapshot.at_ns);
+    let link = |from: NodeIndex, to: NodeIndex| snapshot.network.clear_since(from, to);
+    let since = [well_since(holder)?, well_since(home)?, link(holder, home)?, link(home, holder)?];
+    since.into_iter().max()
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::version::Policy;
+
+    use super::*;
+    use crate::oracles::test_history::key;
+
+    const LIMIT: DeliveryLimit =
+        DeliveryLimit { attempt_ns: 1_000_000_000, attempts: 4, page_ns: 500_000_000, record_ns: 0 };
+
+    fn found(state: u128, deliverable_since: Option<u64>) -> Vec<FoundHint> {
+        let holder = NodeId(4);
+        let home = NodeId(2);
+        let key = key();
+        vec![FoundHint {
+            holder,
+            home,
+            key,
+            state: Digest(state),
+            deliverable_since,
+            limit_ns: LIMIT.ns(1, 1),
+        }]
+    }
+
+    /// Runs one inspection per second. `at` returns the hints found at each.
+    fn check_for_ten_seconds(at: impl Fn(u64) -> Vec<FoundHint>) -> Vec<String> {
+        let mut oracle = HintOracle::new(LIMIT);
+        let mut findings = Findings::new(Policy::KeepSiblings);
+        (0..10).for_each(|second| oracle.check(second * 1_000_000_000, at(second), &mut findings));
+        findings.examples(Promise::HintLive).to_vec()
+    }
+
+    #[test]
+    fn an_undelivered_hint_is_reported_once() {
+        assert_eq!(
+            check_for_ten_seconds(|_| found(1, Some(500_000_000))),
+            [
+                "n4 still has a hint with b/k for n2 at 6.000 s, and could have delivered it since 0.500 s: longer than 4.500 s"
+            ]
+        );
+    }
+
+    #[test]
+    fn unreachable_homes_changed_states_and_delivered_hints_are_not_reported() {
+        assert_eq!(check_for_ten_seconds(|_| found(1, None)), [] as [&str; 0]);
+        assert_eq!(check_for_ten_seconds(|second| found(u128::from(second / 3), Some(0))), [] as [&str; 0]);
+        let delivered = |second| if second == 4 { Vec::new() } else { found(1, Some(0)) };
+        assert_eq!(check_for_ten_seconds(delivered), [] as [&str; 0]);
+        let cut_again = |second: u64| found(1, Some(second / 4 * 4_000_000_000));
+        assert_eq!(check_for_ten_seconds(cut_again), [] as [&str; 0]);
+    }
+
+    #[test]
+    fn more_hints_get_more_time() {
+        assert_eq!((LIMIT.ns(64, 64), LIMIT.ns(65, 65)), (4_500_000_000, 5_000_000_000));
+    }
+}

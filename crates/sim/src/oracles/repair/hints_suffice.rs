@@ -1,0 +1,166 @@
+//! The `HintsSuffice` invariant: without anti-entropy, hints alone bring each acknowledged write to all
+//! homes.
+//!
+//! A put continues after its response, until each home has the write or another node durably stores a hint
+//! for it. Once all homes are up and no hint is left, every home must therefore hold the write or a later
+//! version.
+//!
+//! A write is exempt if its coordinator stopped, paused or had a failing disk before the put finished, or if
+//! a fault has since hit a home or a node that had stored it. A home is exempt if there was no room for its
+//! hint during the put.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use cartwheel_check::{Exemption, ViolationKind, WriteId};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Ring;
+
+use crate::oracles::Findings;
+use crate::oracles::evidence::one_value::Missing;
+use crate::oracles::findings::found;
+use crate::oracles::requests::quorum::NodeKnowledge;
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Debug, Default)]
+pub struct HintsSufficeOracle {
+    /// The longest a put may continue after its response, or `None` if the invariant does not apply to this
+    /// run.
+    put_duration_max_ns: Option<u64>,
+    /// The acknowledged puts that may still be running, oldest first.
+    running: VecDeque<AckedPut>,
+    /// The finished puts, each with whether its coordinator stayed healthy throughout.
+    finished: Vec<(AckedPut, bool)>,
+    /// For each key and home, when there was last no room for a hint.
+    refused_hints: BTreeMap<Key, BTreeMap<NodeId, u64>>,
+    /// For each key, when each node last stored it or was a home for a put to it.
+    holders: BTreeMap<Key, BTreeMap<NodeId, u64>>,
+}
+
+#[derive(Clone, Debug)]
+struct AckedPut {
+    received_ns: u64,
+    acknowledged_ns: u64,
+    coordinator: NodeId,
+    key: Key,
+    write: WriteId,
+    /// The homes for which there was no room for a hint before the put finished.
+    unhinted: Vec<NodeId>,
+}
+
+impl HintsSufficeOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        let cluster = &scenario.cluster;
+        // In the worst case, all homes and fallbacks time out in turn before the coordinator stores the hint.
+        let nodes = u64::from(cluster.nodes + cluster.spares);
+        let put_duration_max_ns = 3_000_000_000 + 2 * (nodes + 1) * cluster.replica_timeout.ns();
+        let applies = cluster.hints && !cluster.anti_entropy;
+        Self { put_duration_max_ns: applies.then_some(put_duration_max_ns), ..Self::default() }
+    }
+
+    /// Called when `coordinator` acknowledges the put of `write`, which it received at `received_ns`.
+    pub fn on_put_acknowledged(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        coordinator: NodeId,
+        received_ns: u64,
+        key: &Key,
+        write: WriteId,
+    ) {
+        if self.put_duration_max_ns.is_some() {
+            snapshot.homes(key).iter().for_each(|home| self.on_stored(snapshot.at_ns, *home, key));
+            let acknowledged_ns = snapshot.at_ns;
+            let key = key.clone();
+            self.running.push_back(AckedPut {
+                received_ns,
+                acknowledged_ns,
+                coordinator,
+                key,
+                write,
+                unhinted: Vec::new(),
+            });
+        }
+    }
+
+    /// Drops the puts of forgotten writes. No disk holds those, so a home that missed one is also missing the
+    /// later write that replaced it.
+    pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
+        self.running.retain(|put| keep(&put.write));
+        self.finished.retain(|(put, _)| keep(&put.write));
+    }
+
+    pub fn on_hint_refused(&mut self, at_ns: u64, home: NodeId, key: &Key) {
+        self.refused_hints.entry(key.clone()).or_default().insert(home, at_ns);
+    }
+
+    pub fn on_stored(&mut self, at_ns: u64, node: NodeId, key: &Key) {
+        if self.put_duration_max_ns.is_some() {
+            self.holders.entry(key.clone()).or_default().insert(node, at_ns);
+        }
+    }
+
+    pub fn finish_old_puts(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        if let Some(put_duration_max_ns) = self.put_duration_max_ns {
+            self.finish_puts(snapshot, snapshot.at_ns.saturating_sub(put_duration_max_ns));
+        }
+    }
+
+    /// Finishes the puts acknowledged before `until_ns`. Homes must hold a write if its coordinator stayed
+    /// healthy throughout.
+    fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
+        while let Some(mut put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
+            let coordinator = &snapshot.processes[NodeIndex::from_id(put.coordinator).position()];
+            let has_worked =
+                coordinator.well_since(snapshot.at_ns).is_some_and(|since| since <= put.received_ns);
+            put.unhinted = nodes_since(self.refused_hints.get(&put.key), put.received_ns).collect();
+            self.finished.push((put, has_worked));
+        }
+    }
+
+    /// Checks all homes. Called when all nodes are up, no request is in flight, and no hint is left.
+    pub fn on_drained(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        ring: &Ring,
+        NodeKnowledge { reaped_tombstones, losses, .. }: &NodeKnowledge,
+        findings: &mut Findings,
+    ) {
+        self.finish_puts(snapshot, u64::MAX);
+        findings.count(Promise::HintsSuffice, self.finished.len());
+        for (AckedPut { received_ns, acknowledged_ns, coordinator, key, write, unhinted }, has_worked) in
+            &self.finished
+        {
+            let list = ring.preference_list(key.token(), snapshot.replicas(*coordinator, key));
+            let lacks = |home: &&NodeId| {
+                let shown = reaped_tombstones.shown_by(snapshot.truth, key, snapshot.disk(**home).read(key));
+                !snapshot.truth.is_among(*write, &shown)
+            };
+            let was_refused = |home: &&NodeId| unhinted.contains(home);
+            let Some(home) = list.homes().iter().filter(lacks).min_by_key(was_refused) else { continue };
+            let mut holders = nodes_since(self.holders.get(key), *received_ns);
+            if was_refused(&home) {
+                findings.exempt(Exemption::HintRefused);
+            } else if !has_worked || holders.any(|node| losses.is_hit_since(*received_ns, node, key)) {
+                findings.exempt(Exemption::CopyLost);
+            } else {
+                let facts = found(ViolationKind::Diverged, *home, snapshot.at_ns).write(*write);
+                findings.add_missing(Promise::HintsSuffice, key, Missing::Write(*write), facts, || {
+                    let at = seconds(snapshot.at_ns);
+let since = seconds(*acknowledged_ns);
+                    format!(
+                        "at {at} no hint is left, and {home} lacks {write} of {key}, which {coordinator} had acknowledged \
+                         at {since}, and anything that has seen it"
+                    )
+                });
+            }
+        }
+    }
+}
+
+fn nodes_since(times: Option<&BTreeMap<NodeId, u64>>, since_ns: u64) -> impl Iterator<Item = NodeId> {
+    times.into_iter().flatten().filter(move |(_, at_ns)| **at_ns >= since_ns).map(|(node, _)| *node)
+}

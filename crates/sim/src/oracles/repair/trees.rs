@@ -1,0 +1,54 @@
+//! The `TreeTruth` invariant: each Merkle tree on a disk equals one rebuilt from the disk's records.
+
+use cartwheel_check::ViolationKind;
+
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::world::disk::Disk;
+
+/// Checks all Merkle trees of `node`. `what` describes the occasion, such as `after a crash`.
+pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mut Findings) {
+    findings.count(Promise::TreeTruth, 1);
+    for partition in disk.wrong_trees() {
+        findings.add(Promise::TreeTruth, found(ViolationKind::Other, node.id(), at_ns), || {
+            let at = seconds(at_ns);
+            let partition = partition.0;
+            format!("the tree of partition {partition} at {node} differs from its records at {at}, {what}")
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::id::StoreId;
+    use cartwheel_core::internal::Update;
+    use cartwheel_core::storage::Ticket;
+    use cartwheel_core::version::Policy;
+
+    use super::*;
+    use crate::oracles::test_history::{dot, key, siblings, version};
+
+    #[test]
+    fn a_record_that_is_missing_in_its_tree_is_reported() {
+        let policy = Policy::KeepSiblings;
+        let merge = |counter| {
+            let siblings = siblings(&[version(dot(1, counter), &[], 1)]);
+            Update::Merge { siblings, owed: None, policy }
+        };
+        let mut disk = Disk::new(StoreId(1), 8);
+        disk.apply(Ticket(1), &key(), &merge(1)).unwrap();
+        let mut findings = Findings::new(policy);
+        check(1_000_000, NodeIndex::from_number(3), "after a crash", &disk, &mut findings);
+        assert_eq!(findings.examples(Promise::TreeTruth), [] as [&str; 0]);
+        disk.forget_in_trees(&key());
+        check(1_000_000, NodeIndex::from_number(3), "after a crash", &disk, &mut findings);
+        let partition = key().token().partition(8).0;
+        let expected = format!(
+            "the tree of partition {partition} at n3 differs from its records at 0.001 s, after a crash"
+        );
+        assert_eq!(findings.examples(Promise::TreeTruth), [expected]);
+    }
+}

@@ -1,0 +1,12 @@
+//! Oracles for what a response claims: durability, quorums, deadlines and listings.
+
+pub(crate) mod deadlines;
+pub(crate) mod durable;
+pub(crate) mod fences;
+pub mod links;
+pub(crate) mod listing;
+pub(crate) mod overlap;
+pub(crate) mod quorum;
+pub(crate) mod recovery;
+pub(crate) mod regular_reads;
+pub(crate) mod saved_state;

@@ -1,0 +1,120 @@
+//! The `Deadline` invariant: no node starts a write after its deadline, or gives a coordinator more time than
+//! is left.
+//!
+//! By then, the client may have retried the write and overwritten it. Each node measures the time on its own
+//! monotonic clock, from when the request or the offer to coordinate arrived.
+
+use std::time::Duration;
+
+use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::Key;
+use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::time::Instant;
+
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::lookup::Lookup;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+/// How long a deadline is remembered after it has passed.
+const REMEMBERED_NS: u64 = 60_000_000_000;
+
+#[derive(Debug, Default)]
+pub struct DeadlineOracle {
+    /// When a link last told each node that a large message was moving, which extends deadlines.
+    in_transit_ns: Lookup<NodeId, u64>,
+    /// The latest deadline of any attempt that has reached the node.
+    deadlines: Lookup<(NodeId, RequestId), Deadline>,
+    forgotten_ns: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Deadline {
+    on_node: Instant,
+    true_ns: u64,
+    requested_ns: u64,
+}
+
+impl DeadlineOracle {
+    pub fn on_in_transit(&mut self, at_ns: u64, node: NodeId) {
+        self.in_transit_ns.insert(node, at_ns);
+    }
+
+    /// Called when a client or peer asks `node` to complete a write within `time_left`.
+    pub fn on_request(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        request: RequestId,
+        time_left: Duration,
+    ) {
+        let deadline = Deadline {
+            requested_ns: snapshot.at_ns,
+            on_node: snapshot.monotonic_time(node) + time_left,
+            true_ns: snapshot.at_ns.saturating_add(time_left.as_nanos() as u64),
+        };
+        let latest = self.deadlines.get_or_insert_with((node, request), Deadline::default);
+        *latest = deadline.max(*latest);
+    }
+
+    /// Called when `node` starts the write on its store, or lets a peer start it within `time_given`.
+    pub fn on_begun(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        request: RequestId,
+        key: &Key,
+        time_given: Duration,
+        findings: &mut Findings,
+    ) {
+        let Some(deadline) = self.deadlines.get(&(node, request)) else { return };
+        findings.count(Promise::Deadline, 1);
+        let late = (snapshot.monotonic_time(node) + time_given).since(deadline.on_node);
+        let is_extended = || self.in_transit_ns.get(&node) >= Some(&deadline.requested_ns);
+        if !late.is_zero() && !findings.skip_if(is_extended(), Skip::SlowTransfer) {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+            findings.add(Promise::Deadline, facts, || {
+                let at = seconds(snapshot.at_ns);
+                let late = seconds(late.as_nanos() as u64);
+                if time_given.is_zero() {
+                    format!("{node} began a write of {key} at {at}, {late} after its deadline")
+                } else {
+                    format!("{node} offered a write of {key} at {at}, with {late} more time than was left")
+                }
+            });
+        }
+    }
+
+    pub fn forget_old(&mut self, now_ns: u64) {
+        if now_ns >= self.forgotten_ns + REMEMBERED_NS {
+            self.forgotten_ns = now_ns;
+            self.deadlines.retain(|_, deadline| deadline.true_ns.saturating_add(REMEMBERED_NS) > now_ns);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::test_history::{key, with_running_cluster};
+
+    #[test]
+    fn a_write_may_begin_until_the_deadline_of_its_latest_attempt() {
+        with_running_cluster(|snapshot| {
+            let at = |ms: u64| ClusterSnapshot { at_ns: ms * 1_000_000, ..*snapshot };
+            let mut oracle = DeadlineOracle::default();
+            oracle.on_request(&at(0), NodeId(1), RequestId(1), Duration::from_millis(900));
+            oracle.on_request(&at(100), NodeId(1), RequestId(1), Duration::from_millis(10));
+            let is_late = |ms, given_ms| {
+                let mut findings = Findings::default();
+                let given = Duration::from_millis(given_ms);
+                oracle.on_begun(&at(ms), NodeId(1), RequestId(1), &key(), given, &mut findings);
+                findings.violations(Promise::Deadline).count > 0
+            };
+            assert!(!is_late(900, 0) && !is_late(400, 500));
+            assert!(is_late(901, 0) && is_late(400, 501));
+        });
+    }
+}

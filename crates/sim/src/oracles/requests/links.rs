@@ -1,0 +1,118 @@
+//! The `LinksFlow` invariant. The checkers excuse a request whose messages were late or lost under load, so
+//! this oracle has to catch the delays and losses that a link causes itself:
+//!
+//! - A small message is sent about as early as it would be if there were only small messages.
+//! - A queue drops no message for lack of space while it holds less than half its byte limit, not counting
+//!   its largest value.
+
+use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::internal::{Message, QueuedValues};
+use cartwheel_core::version::Siblings;
+use cartwheel_link::{Limits, Priority};
+use cartwheel_wire::{DeltaWriter, encode_message};
+
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::world::network::links::{LinkOracle, Turn};
+
+/// The bytes that a small message can cost on top of its encoding: its frame, a probe, a report and an
+/// acknowledgement.
+const OVERHEAD_BYTES: u64 = 64;
+/// The queueing delay that a link may always cause.
+const DELAY_NS: u64 = 50_000_000;
+/// The factor that allows for the socket's buffer, the current chunk, and the share of large messages.
+const OVERSHOOT: u64 = 4;
+
+impl LinkOracle {
+    pub fn new(ends: (NodeIndex, NodeIndex), limits: Limits, bandwidth_kib: u64) -> Self {
+        Self { ends, limits, bandwidth_kib, free_ns: 0, longest_delay_ns: 0, blocked_until_ns: u64::MAX }
+    }
+
+    /// Returns the turn of `message` if it is small.
+    pub fn on_queued(&mut self, now_ns: u64, message: &Message, priority: Priority) -> Option<Turn> {
+        if self.bandwidth_kib == 0 || priority == Priority::Background {
+            return None;
+        }
+        // A delta of a large set may or may not count as small.
+        let is_delta = DeltaWriter::may_use_delta(message);
+        let bytes = if is_delta { self.limits.small_bytes_max } else { encode_message(message).len() as u64 };
+        if bytes > self.limits.small_bytes_max {
+            return None;
+        }
+        let due_ns = self.free_ns.max(now_ns);
+        self.free_ns = due_ns + self.time_ns(bytes + OVERHEAD_BYTES);
+        self.on_latency(self.free_ns - now_ns);
+        // The link uses the size that counts towards a data type's limits, which can exceed its encoded size.
+        let value_bytes = DeltaWriter::state_of(message).map_or(0, Siblings::value_bytes);
+        let is_small = !is_delta && value_bytes <= self.limits.small_bytes_max;
+        is_small.then_some(Turn { queued_ns: now_ns, due_ns })
+    }
+
+    pub fn on_latency(&mut self, latency_ns: u64) {
+        self.longest_delay_ns = self.longest_delay_ns.max(latency_ns);
+    }
+
+    pub fn on_obstacle(&mut self, until_ns: u64) {
+        self.blocked_until_ns = self.blocked_until_ns.max(until_ns);
+    }
+
+    pub fn on_connected(&mut self, now_ns: u64) {
+        self.blocked_until_ns = now_ns;
+    }
+
+    /// Called when the write containing the message starts crossing the network at `leaves_ns`.
+    pub fn on_written(&mut self, turn: Turn, leaves_ns: u64, findings: &mut Findings) {
+        if findings.skip_if(turn.queued_ns <= self.blocked_until_ns, Skip::Unreachable) {
+            // Later messages wait behind those that were held back.
+            self.free_ns = self.free_ns.max(leaves_ns);
+            return self.on_latency(leaves_ns - turn.queued_ns);
+        }
+        findings.count(Promise::LinksFlow, 1);
+        let allowed_ns =
+            OVERSHOOT * (2 * self.longest_delay_ns + DELAY_NS + self.time_ns(self.limits.small_bytes_max));
+        if leaves_ns > turn.due_ns + allowed_ns {
+            let (from, to) = self.ends;
+            let facts = found(ViolationKind::Other, from.id(), turn.queued_ns).peer(to.number());
+            findings.add(Promise::LinksFlow, facts, || {
+                let [queued, left, allowed] = [turn.queued_ns, leaves_ns, allowed_ns].map(seconds);
+                format!("a small message from {from} to {to} waited behind large ones from {queued} to {left}: longer than {allowed}")
+            });
+        }
+    }
+
+    /// Called when the link drops one of `queued` because of their total size.
+    pub fn on_full_queue<'a>(
+        &self,
+        now_ns: u64,
+        queued: impl Iterator<Item = &'a Message>,
+        findings: &mut Findings,
+    ) {
+        findings.count(Promise::LinksFlow, 1);
+        let mut values = QueuedValues::by_memory();
+        let mut largest = 0;
+        for message in queued {
+            let before = values.bytes();
+            match DeltaWriter::state_of(message) {
+                Some(state) => values.add_state(state),
+                None => values.add_bytes(encode_message(message).len() as u64),
+            };
+            largest = largest.max(values.bytes().saturating_sub(before));
+        }
+        let bytes = values.bytes() - largest.min(values.bytes());
+        let limit = self.limits.bytes_max;
+        if 2 * bytes < limit {
+            let (from, to) = self.ends;
+            findings.add(Promise::LinksFlow, found(ViolationKind::Other, from.id(), now_ns).peer(to.number()), || {
+                let now = seconds(now_ns);
+                format!("{from} dropped a message for {to} at {now}, although its queue held {bytes} of {limit} bytes, excluding the largest value")
+            });
+        }
+    }
+
+    fn time_ns(&self, bytes: u64) -> u64 {
+        bytes * 1_000_000_000 / (self.bandwidth_kib * 1_024)
+    }
+}

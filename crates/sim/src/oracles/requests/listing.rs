@@ -1,0 +1,488 @@
+//! The `ListingTruth` invariant. A successful listing returns each entry once and in order. It contains every
+//! key that all the key's homes have held durably since the listing started, and no key that no disk has held
+//! since then.
+//!
+//! A listing asks one home of each key, so it may miss a key that only some homes held. There is one
+//! exception: after a bucket gains homes, its old keys may exist only on their first homes, and the listing
+//! must contain them if it could ask those homes.
+//! If a fault silently removed keys from a disk, the oracle
+//! stops requiring them. A home that is recovering a lost disk counts as holding what the other homes held at
+//! the time of the loss.
+//!
+//! A key need not be listed if it has expired by any clock, and must not be if it had expired by all clocks
+//! when the listing started.
+//!
+//! The same holds for index entries, and for a page between its first and last entry.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::Key;
+use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::listing::{
+    Entry, Indexer, ListingOp, ListingReply, ListingRequest, Part, Query, index_entries,
+};
+use cartwheel_core::version::{Policy, Siblings};
+
+use super::recovery::RecoveryOracle;
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::oracles::versions::expiry::ExpiryOracle;
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::{readable, seconds};
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+/// A check costs more than the listing itself, so for an application only this many listings are all checked,
+/// once during the faults and once after them. Later ones are sampled.
+const FIRST_LISTINGS: u64 = 64;
+const SAMPLE_EVERY: u64 = 11;
+
+#[derive(Debug, Default)]
+pub struct ListingOracle {
+    /// Only an application queries indexes.
+    indexer: Option<Indexer>,
+    faults_end_ns: u64,
+    /// The number of listings started during the faults, and after them.
+    begun: [u64; 2],
+    running: BTreeMap<(NodeId, CallId), ActiveListing>,
+    /// The minimum time a listing's coordinator waits for a node before asking another one.
+    patience_ns: u64,
+    has_expiry: bool,
+    /// For each node that lost its disk, the keys that all other homes have held since. `None` if the
+    /// scenario has no listings.
+    to_recover: Option<BTreeMap<NodeId, BTreeSet<Key>>>,
+}
+
+#[derive(Debug)]
+struct ActiveListing {
+    query: Query,
+    after: Option<Entry>,
+    limit: Option<u32>,
+    began_ns: u64,
+    /// The keys that the listing must contain, because all their homes have held them since it started.
+    required: BTreeSet<Key>,
+    /// The keys that the listing must also contain if it asks all first homes. Their buckets may have gained
+    /// homes, and their first homes have held them since the listing started.
+    required_of_first_homes: BTreeSet<Key>,
+    /// Whether a home has refused a page, or the ring has changed, so that other homes may be asked.
+    is_replanned: bool,
+    /// The keys that the listing may contain, because at least one disk has held them since it started.
+    permitted: BTreeSet<Key>,
+    /// The keys whose latest version was a tombstone on some disk. A single-value bucket need not list them.
+    hidden: BTreeSet<Key>,
+    /// All states with a value that disks have held since the listing started, or `None` if nothing expires
+    /// in this scenario.
+    states: Option<Vec<(Key, Siblings)>>,
+    returned: Vec<Entry>,
+}
+
+/// A key's index terms within the range of a query.
+struct Terms {
+    of_all_states: BTreeSet<Bytes>,
+    of_any_state: BTreeSet<Bytes>,
+}
+
+impl ListingOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        // The coordinator waits for five timeouts, but on its own clock, which may be fast.
+        let patience_ns = 3 * scenario.cluster.replica_timeout.ns();
+        Self {
+            patience_ns,
+            faults_end_ns: scenario.duration.ns(),
+            has_expiry: scenario.expiry.is_some(),
+            to_recover: scenario.listing.map(|_| BTreeMap::new()),
+            ..Self::default()
+        }
+    }
+
+    pub fn serve_application(&mut self, indexer: Indexer) {
+        self.indexer = Some(indexer);
+        self.has_expiry = true;
+    }
+
+    fn skips_next(&mut self, at_ns: u64) -> bool {
+        let begun = &mut self.begun[usize::from(at_ns >= self.faults_end_ns)];
+        *begun += 1;
+        self.indexer.is_some() && *begun > FIRST_LISTINGS && !begun.is_multiple_of(SAMPLE_EVERY)
+    }
+
+    pub fn on_request(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        ListingRequest { call, op }: &ListingRequest,
+        recovery: &RecoveryOracle,
+        findings: &mut Findings,
+    ) {
+        match op {
+            ListingOp::Begin(_) if self.skips_next(snapshot.at_ns) => findings.skip(Skip::Sampled),
+            ListingOp::Begin(listing) => {
+                let query = listing.query.clone();
+                let permitted = found_keys(snapshot, &query);
+                // Either the current or the synced state may contain a delete that the other does not.
+                let held: Vec<Vec<&Key>> = (snapshot.processes.iter())
+                    .map(|process| process.disk.found_keys().filter(|(_, is_durable)| *is_durable))
+                    .map(|keys| keys.map(|(key, _)| key).collect())
+                    .collect();
+                let holds = |home: &NodeId, key: &Key| {
+                    held[NodeIndex::from_id(*home).position()].binary_search(&key).is_ok()
+                };
+                let recovers = |home: &NodeId, key: &Key| {
+                    self.to_recover
+                        .as_ref()
+                        .and_then(|all| all.get(home))
+                        .is_some_and(|keys| keys.contains(key))
+                        && recovery.lacks(snapshot, *home, key)
+                };
+                let is_required = |key: &&Key| {
+                    snapshot.homes(key).iter().all(|home| holds(home, key) || recovers(home, key))
+                };
+                let required = permitted.iter().filter(is_required).cloned().collect();
+                let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
+                let running = ActiveListing {
+                    states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
+                    hidden: permitted.iter().filter(is_ever_hidden).cloned().collect(),
+                    query,
+                    after: listing.after.clone(),
+                    limit: listing.limit,
+                    began_ns: snapshot.at_ns,
+                    required,
+                    required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, holds, findings),
+                    permitted,
+                    is_replanned: false,
+                    returned: Vec::new(),
+                };
+                self.running.insert((node, *call), running);
+            }
+            ListingOp::Cancel => _ = self.running.remove(&(node, *call)),
+            ListingOp::Next => {}
+        }
+    }
+
+    pub fn on_reply(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        reply: &ListingReply,
+        expiry: &ExpiryOracle,
+        findings: &mut Findings,
+    ) {
+        let Some(running) = self.running.get_mut(&(node, reply.call)) else { return };
+        let Ok(Part { entries, is_last }) = &reply.result else {
+            self.running.remove(&(node, reply.call));
+            return;
+        };
+        findings.count(Promise::ListingTruth, usize::from(*is_last));
+        let is_in_order = running.returned.last().into_iter().chain(entries).is_sorted_by(|a, b| a < b);
+        running.returned.extend(entries.iter().cloned());
+        for key in running.hidden.iter().filter(|key| findings.one_value.period(key).is_some()) {
+            running.required.remove(key);
+            running.required_of_first_homes.remove(key);
+        }
+        let terms = is_last.then(|| {
+            running.allow_for_expiry(expiry, findings);
+            running.terms(self.indexer, expiry, findings)
+        });
+        let mut broken = |key: Option<&Key>, what: &str| {
+            let mut facts = found(ViolationKind::WrongListing, node, snapshot.at_ns).detail(what);
+            facts.key = key.map(Key::to_string);
+            findings.add(Promise::ListingTruth, facts, || {
+                let from = seconds(running.began_ns);
+                let to = seconds(snapshot.at_ns);
+                format!(
+                    "{node} ran a listing from {from} to {to} ({}), and the result {what}",
+                    readable(&running.query)
+                )
+            });
+        };
+        if !is_in_order {
+            broken(None, "is not in order");
+        }
+        if let Some(terms) = terms {
+            let asks_others = running.is_replanned || snapshot.at_ns - running.began_ns >= self.patience_ns;
+            running.check(&terms, !asks_others, broken);
+            findings.skip_if(asks_others && !running.required_of_first_homes.is_empty(), Skip::Unreachable);
+            self.running.remove(&(node, reply.call));
+        }
+    }
+
+    /// `state` returns the versions of the updated record.
+    pub fn on_key_changed<'a>(&mut self, key: &Key, state: impl Fn() -> &'a Siblings) {
+        for keys in self.to_recover.iter_mut().flat_map(BTreeMap::values_mut).filter(|_| !state().is_found())
+        {
+            keys.remove(key);
+        }
+        for running in self.running.values_mut().filter(|running| matches_query(&running.query, key)) {
+            if is_hidden(state()) {
+                running.hidden.insert(key.clone());
+            }
+            if state().is_found() {
+                running.permitted.insert(key.clone());
+                running.states.iter_mut().for_each(|states| states.push((key.clone(), state().clone())));
+            } else {
+                running.required.remove(key);
+                running.required_of_first_homes.remove(key);
+            }
+        }
+    }
+
+    pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let Some(to_recover) = &mut self.to_recover else { return };
+        let is_on_others = |key: &&Key| {
+            let homes = snapshot.homes(key);
+            homes.len() > 1
+                && homes.iter().all(|home| *home == node || snapshot.disk(*home).durable(key).is_found())
+        };
+        let keys = snapshot.processes.iter().flat_map(|process| process.disk.keys());
+        to_recover.insert(node, keys.filter(is_on_others).cloned().collect());
+    }
+
+    pub fn on_disk_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let disk = snapshot.disk(node);
+        for running in self.running.values_mut() {
+            running.required.retain(|key| !snapshot.homes(key).contains(&node) || disk.read(key).is_found());
+            running
+                .required_of_first_homes
+                .retain(|key| !snapshot.first_homes(key, 1).contains(&node) || disk.read(key).is_found());
+            let there =
+                disk.keys().filter(|key| matches_query(&running.query, key) && disk.read(key).is_found());
+            running.permitted.extend(there.cloned());
+            running
+                .states
+                .iter_mut()
+                .for_each(|states| states.extend(states_of(snapshot, &running.permitted)));
+        }
+    }
+
+    /// Called when a node refuses to send a listing page to `coordinator`, which then asks another home.
+    pub fn on_refusal(&mut self, coordinator: NodeId) {
+        let of_coordinator = self.running.iter_mut().filter(|((other, _), _)| *other == coordinator);
+        of_coordinator.for_each(|(_, running)| running.is_replanned = true);
+    }
+
+    /// Called when `node` starts to suspect `peer`. A listing that still waits for reports will avoid it.
+    pub fn on_suspicion(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        peer: NodeId,
+        findings: &mut Findings,
+    ) {
+        for (_, running) in self.running.iter_mut().filter(|((coordinator, _), _)| *coordinator == node) {
+            let is_avoided = |key: &Key| snapshot.first_homes(key, 1).contains(&peer);
+            running
+                .required_of_first_homes
+                .retain(|key| !findings.skip_if(is_avoided(key), Skip::Unreachable));
+        }
+    }
+
+    pub fn on_crash(&mut self, node: NodeId) {
+        self.running.retain(|(other, _), _| *other != node);
+    }
+}
+
+impl ActiveListing {
+    fn allow_for_expiry(&mut self, expiry: &ExpiryOracle, findings: &Findings) {
+        let Some(states) = &self.states else { return };
+        let earliest = expiry.earliest_wall(self.began_ns);
+        let lasting = states.iter().filter(|(_, state)| state.expired(earliest).is_found());
+        self.permitted = lasting.map(|(key, _)| key.clone()).collect();
+        for (key, state) in states {
+            let state = state.expired(expiry.latest_wall);
+            if !state.is_found() || (is_hidden(&state) && findings.one_value.period(key).is_some()) {
+                self.required.remove(key);
+                self.required_of_first_homes.remove(key);
+            }
+        }
+    }
+
+    /// Returns the terms of each key. Empty unless this is an index query.
+    fn terms(
+        &self,
+        indexer: Option<Indexer>,
+        expiry: &ExpiryOracle,
+        findings: &Findings,
+    ) -> BTreeMap<Key, Terms> {
+        let mut all = BTreeMap::new();
+        let Query::Index { field, span, .. } = &self.query else { return all };
+        let Some(indexer) = indexer else { return all };
+        let terms_of = |state: &Siblings| -> BTreeSet<Bytes> {
+            let entries = index_entries(state, indexer).into_iter();
+            entries.filter(|(of, term)| of == field && span.contains(term)).map(|(_, term)| term).collect()
+        };
+        for (key, state) in self.states.iter().flatten() {
+            let policy = findings.one_value.period(key).map_or(Policy::KeepSiblings, |_| Policy::OneValue);
+            let certain = terms_of(&state.expired(expiry.latest_wall).visible(policy));
+            let terms = all
+                .entry(key.clone())
+                .or_insert_with(|| Terms { of_all_states: certain.clone(), of_any_state: BTreeSet::new() });
+            terms.of_all_states.retain(|term| certain.contains(term));
+            terms.of_any_state.extend(terms_of(&state.expired(expiry.earliest_wall(self.began_ns))));
+        }
+        all
+    }
+
+    /// Returns the entries of `key` that belong on this page.
+    fn entries(&self, key: &Key, terms: Option<&BTreeSet<Bytes>>) -> Vec<Entry> {
+        let entry = |term, name| Entry { term, key: Bytes::copy_from_slice(name) };
+        let mut entries = match &self.query {
+            Query::Buckets { .. } => vec![entry(Bytes::new(), key.bucket())],
+            Query::Keys { .. } => vec![entry(Bytes::new(), key.key())],
+            Query::Index { .. } => {
+                terms.into_iter().flatten().map(|term| entry(term.clone(), key.key())).collect()
+            }
+        };
+        let last = self.limit.and_then(|limit| self.returned.get((limit as usize).saturating_sub(1)));
+        entries.retain(|entry| Some(entry) > self.after.as_ref() && last.is_none_or(|last| entry <= last));
+        entries
+    }
+
+    /// Checks the finished listing. `asks_first_homes` is set if no first home can have timed out.
+    fn check(
+        &self,
+        terms: &BTreeMap<Key, Terms>,
+        asks_first_homes: bool,
+        mut broken: impl FnMut(Option<&Key>, &str),
+    ) {
+        let returned: BTreeSet<&Entry> = self.returned.iter().collect();
+        if returned.first().is_some_and(|first| Some(*first) <= self.after.as_ref())
+            || self.limit.is_some_and(|limit| returned.len() > limit as usize)
+        {
+            return broken(None, "has entries outside the requested page");
+        }
+        let lacks = |key: &&Key| {
+            self.entries(key, terms.get(*key).map(|key_terms| &key_terms.of_all_states))
+                .iter()
+                .any(|entry| !returned.contains(entry))
+        };
+        if let Some(missing) = self.required.iter().find(lacks) {
+            broken(Some(missing), &format!("lacks {missing}, which all its homes held throughout"));
+        }
+        if let Some(missing) = self.required_of_first_homes.iter().find(|key| asks_first_homes && lacks(key))
+        {
+            let what = "which its first home held throughout, and its bucket may have gained homes";
+            broken(Some(missing), &format!("lacks {missing}, {what}"));
+        }
+        let entries = |key| self.entries(key, terms.get(key).map(|key_terms| &key_terms.of_any_state));
+        let permitted: BTreeSet<Entry> = self.permitted.iter().flat_map(entries).collect();
+        if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {
+            let key = match &self.query {
+                Query::Keys { bucket, .. } | Query::Index { bucket, .. } => {
+                    Some(Key::typed(&bucket.bucket_type, &bucket.name, &unexpected.key))
+                }
+                Query::Buckets { .. } => None,
+            };
+            broken(
+                key.as_ref(),
+                &format!(
+                    "has {}, which no disk held{}",
+                    unexpected.key.escape_ascii(),
+                    if self.states.is_some() { ", or which had expired" } else { "" }
+                ),
+            );
+        }
+    }
+}
+
+/// Returns the states of `keys` that have a value, on all disks, now or after a crash.
+fn states_of(snapshot: &ClusterSnapshot<'_>, keys: &BTreeSet<Key>) -> Vec<(Key, Siblings)> {
+    let disks = snapshot.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
+    let states = keys.iter().flat_map(|key| {
+        disks.clone().flat_map(move |disk| [(key, disk.read(key)), (key, disk.durable(key))])
+    });
+    let mut states = Vec::from_iter(states.filter(|(_, state)| state.is_found()));
+    states.dedup();
+    states.into_iter().map(|(key, state)| (key.clone(), state.clone())).collect()
+}
+
+/// Returns the stored keys matching `query` that have a value on some disk, now or after a crash.
+fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
+    let is_stored = |key: &Key| snapshot.processes.iter().any(|process| process.disk.record(key).is_some());
+    let mut keys: Vec<&Key> = Vec::new();
+    for disk in snapshot.processes.iter().filter(|process| process.exists).map(|process| &process.disk) {
+        keys.extend(disk.found_keys().map(|(key, _)| key));
+        keys.extend(disk.unsynced_keys().filter(|key| disk.durable(key).is_found() && is_stored(key)));
+    }
+    keys.retain(|key| matches_query(query, key));
+    keys.sort_unstable();
+    keys.dedup();
+    keys.into_iter().cloned().collect()
+}
+
+/// Returns the keys that a listing at `node` must get from their first homes, omitting those whose first home
+/// `node` cannot ask.
+fn keys_of_first_homes(
+    snapshot: &ClusterSnapshot<'_>,
+    node: NodeId,
+    keys: &BTreeSet<Key>,
+    holds: impl Fn(&NodeId, &Key) -> bool,
+    findings: &mut Findings,
+) -> BTreeSet<Key> {
+    let Some(status) = snapshot.status(node) else {
+        return BTreeSet::new();
+    };
+    let cluster = status.cluster();
+    let suspected = status.suspected();
+    let has_changed =
+        |key: &Key| cluster.props.iter().any(|(bucket, register)| register.count > 1 && bucket.contains(key));
+    let is_avoided = |home: &NodeId| {
+        suspected.contains(home) || cluster.is_gone(*home) || (*home == node && status.recovering() > 0)
+    };
+    let mut is_held = |key: &Key| {
+        let homes = snapshot.first_homes(key, 1);
+        homes.iter().all(|home| holds(home, key))
+            && !findings.skip_if(homes.iter().any(is_avoided), Skip::Unreachable)
+    };
+    keys.iter().filter(|key| has_changed(key) && is_held(key)).cloned().collect()
+}
+
+fn is_hidden(state: &Siblings) -> bool {
+    state.versions().len() > 1 && !state.visible(Policy::OneValue).is_found()
+}
+
+fn matches_query(query: &Query, key: &Key) -> bool {
+    match query {
+        Query::Buckets { bucket_type } => key.bucket_type() == &bucket_type[..],
+        Query::Keys { bucket, span } => bucket.contains(key) && span.contains(key.key()),
+        Query::Index { bucket, .. } => bucket.contains(key),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::test_history::{TestHistory, key};
+
+    #[test]
+    fn a_suspicion_excuses_only_the_keys_of_that_first_home_at_that_coordinator() {
+        let history = TestHistory::new(3);
+        let snapshot = history.snapshot(0);
+        let first = snapshot.first_homes(&key(), 1)[0];
+        let other = NodeId(first.0 % 3 + 1);
+        let listing = ActiveListing {
+            query: Query::Buckets { bucket_type: "default".into() },
+            after: None,
+            limit: None,
+            began_ns: 0,
+            required: BTreeSet::new(),
+            required_of_first_homes: [key()].into(),
+            is_replanned: false,
+            permitted: BTreeSet::new(),
+            hidden: BTreeSet::new(),
+            states: None,
+            returned: Vec::new(),
+        };
+        let call = (NodeId(9), CallId(1));
+        let mut oracle = ListingOracle { running: [(call, listing)].into(), ..ListingOracle::default() };
+        let mut is_required_after = |node, peer| {
+            oracle.on_suspicion(&snapshot, node, peer, &mut Findings::default());
+            oracle.running[&call].required_of_first_homes.contains(&key())
+        };
+        assert!(is_required_after(call.0, other));
+        assert!(is_required_after(other, first));
+        assert!(!is_required_after(call.0, first));
+    }
+}

@@ -1,0 +1,127 @@
+//! Part of `QuorumTruth`: a home that lost its disk must not reply "not found" until it has fetched the
+//! partition again. The requesting node would conclude that the key does not exist.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::Cluster;
+use cartwheel_core::ring::Partition;
+
+use crate::oracles::Findings;
+use crate::oracles::findings::{found, number};
+use crate::scenario::promise::Promise;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+/// The partitions that each node has lost and not yet fetched again.
+#[derive(Debug, Default)]
+pub struct RecoveryOracle(BTreeMap<NodeId, BTreeSet<Partition>>);
+
+impl RecoveryOracle {
+    /// Called when `node` gets an empty disk. That differs from a first start only if the other nodes know of
+    /// an earlier one.
+    pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        self.0.remove(&node);
+        let others: Vec<_> = snapshot.statuses().filter(|status| status.node() != node).collect();
+        let is_known = others
+            .iter()
+            .all(|status| status.cluster().members.get(&node).is_some_and(|member| !member.boots.is_empty()));
+        let Some(ring) = others.first().map(|status| &status.cluster().ring).filter(|_| is_known) else {
+            return;
+        };
+        // Nodes do not read from a home that has yet to receive the partition.
+        let is_home = |partition: &Partition| {
+            ring.partition_preference_list(*partition, snapshot.n).homes().contains(&node)
+        };
+        self.0.insert(node, (0..ring.partitions()).map(Partition).filter(is_home).collect());
+    }
+
+    /// Marks the partitions in the store's gaps as lost, in addition to those that `node` had not fetched
+    /// yet.
+    pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let before = self.0.remove(&node).unwrap_or_default();
+        self.on_disk_lost(snapshot, node);
+        if let (Some(lost), Some(gaps)) = (self.0.get_mut(&node), &snapshot.disk(node).gaps) {
+            lost.retain(|partition| gaps.partitions.contains(partition) || before.contains(partition));
+        }
+    }
+
+    /// Treats a start as the node's first if the cluster is still being founded, and all peers have crashed before
+    /// they saved that it had a disk.
+    pub fn on_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
+        let mut saved = snapshot.processes.iter().filter_map(|process| process.disk.cluster.as_deref());
+        let is_unaware = |cluster: &Cluster| {
+            cluster.id().is_none() && cluster.members.get(&node).is_none_or(|member| member.boots.is_empty())
+        };
+        let is_forgotten = self.0.contains_key(&node)
+            && saved.all(is_unaware)
+            && snapshot.statuses().all(|status| is_unaware(status.cluster()));
+        if findings.skip_if(is_forgotten, Skip::DataLost) {
+            self.0.remove(&node);
+        }
+    }
+
+    /// A restored `node` may reply with the contents of its stale disk.
+    pub fn on_disk_restored(&mut self, node: NodeId) {
+        self.0.remove(&node);
+    }
+
+    /// Drops the partitions that `node` is no longer a home of, since it will not fetch them.
+    pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if let (Some(lost), Some(ring)) = (self.0.get_mut(&node), snapshot.ring(node)) {
+            lost.retain(|partition| ring.is_home_of(node, *partition, snapshot.n));
+        }
+    }
+
+    pub fn on_partition_recovered(&mut self, node: NodeId, partition: Partition) {
+        if let Some(lost) = self.0.get_mut(&node) {
+            lost.remove(&partition);
+        }
+    }
+
+    pub fn lacks(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> bool {
+        self.0
+            .get(&node)
+            .zip(snapshot.ring(node))
+            .is_some_and(|(lost, ring)| lost.contains(&ring.partition(key.token())))
+    }
+
+    /// Checks that `ok-to-stop` did not approve while another member was down or still missing lost data.
+    pub fn on_stop_allowed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
+        let mut members = snapshot.status(node).into_iter().flat_map(|status| status.cluster().active());
+        let is_missing = |other| {
+            snapshot.status(other).is_none() || self.0.get(&other).is_some_and(|lost| !lost.is_empty())
+        };
+        if let Some(other) = members.find(|other| *other != node && is_missing(*other)) {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+            findings.add(Promise::QuorumTruth, facts, || {
+                format!(
+                    "{node} was allowed to stop at {}, although {other} was down or lacked data",
+                    seconds(snapshot.at_ns)
+                )
+            });
+        }
+    }
+
+    pub fn on_empty_reply(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        to: NodeId,
+        key: &Key,
+        findings: &mut Findings,
+    ) {
+        if self.lacks(snapshot, node, key) {
+            let facts = found(ViolationKind::EmptyAfterLoss, node, snapshot.at_ns).key(key).peer(number(to));
+            findings.add(Promise::QuorumTruth, facts, || {
+                let at = seconds(snapshot.at_ns);
+                format!(
+                    "{node} told {to} at {at} that {key} does not exist, but its disk was lost and it has not fetched \
+                     that partition again"
+                )
+            });
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! `DurableAck` for the cluster state: a node agrees to a reaping, or reports a step of a ring change, only
+//! if it would still know the fence or the ring after a crash at that moment.
+//!
+//! Peers rely on both immediately. Clients would notice an error only after a crash and several more
+//! coincidences.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::id::{NodeId, OpId};
+use cartwheel_core::internal::{Message, Output};
+use cartwheel_core::message::{MembershipMessage, ReapMessage};
+use cartwheel_core::ring::RingVersion;
+
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Debug, Default)]
+pub struct SavedStateOracle {
+    /// The last reaping round that each node started, with its fence.
+    rounds: BTreeMap<NodeId, (OpId, u64)>,
+    /// The latest ring that each node reported. A node that lost its disk relearns this report from its
+    /// peers, and repeats it.
+    reports: BTreeMap<NodeId, RingVersion>,
+}
+
+impl SavedStateOracle {
+    pub fn on_output(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        output: &Output,
+        findings: &mut Findings,
+    ) {
+        let Output::Send { to, message } = output else { return };
+        let saved = || snapshot.disk(node).cluster.as_deref();
+        let claim = match message {
+            Message::Reap(ReapMessage::Ask { op, fence, .. }) => {
+                self.rounds.insert(node, (*op, *fence));
+                return;
+            }
+            Message::Reap(ReapMessage::Agree { op, keys, .. }) if !keys.is_empty() => {
+                let Some((_, fence)) = self.rounds.get(to).filter(|(round, _)| round == op) else { return };
+                if saved().map_or(0, |cluster| cluster.fence) >= *fence {
+                    return;
+                }
+                format!("agreed to a reaping behind fence {fence}")
+            }
+            Message::Membership(MembershipMessage::State { cluster, .. }) => {
+                let Some(seen) = cluster.members.get(&node).map(|member| member.progress.seen) else {
+                    return;
+                };
+                let reported = self.reports.entry(node).or_default();
+                if seen <= *reported {
+                    return;
+                }
+                *reported = seen;
+                if saved().is_some_and(|cluster| cluster.ring.version() >= seen) {
+                    return;
+                }
+                format!("reported the ring of {seen}")
+            }
+            _ => return,
+        };
+        let facts = found(ViolationKind::Other, node, snapshot.at_ns);
+        findings.add(Promise::DurableAck, facts, || {
+            let at = seconds(snapshot.at_ns);
+            format!("{node} {claim} to {to} at {at}, before it had saved that")
+        });
+    }
+}

@@ -1,0 +1,188 @@
+//! The `ContextTruth` invariant: a context covers the versions in its response, what they superseded, and
+//! nothing more.
+//!
+//! If a context covered any other write, the client's next put would replace a version that the client never
+//! saw. The oracle has the ground truth: which write each dot identifies, and what each write's client had
+//! seen.
+//!
+//! A tombstone is *spent* once it has expired or has a retention timestamp. Any write may replace it, and
+//! contexts then cover it and whatever it had replaced.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{Skip, ViolationKind, WriteId};
+use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::version::{Actor, Dot, Siblings, Value};
+use cartwheel_core::{Answer, Key};
+
+use super::client_view;
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::lookup::Lookup;
+use crate::util::words::seconds;
+use crate::workload::{Truth, WriteSet};
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+/// A write's dot counter, ID and [position](Truth::place).
+type IssuedWrite = (u64, WriteId, usize);
+
+#[derive(Debug, Default)]
+pub struct ContextOracle {
+    writes: Lookup<Key, BTreeMap<Actor, Vec<IssuedWrite>>>,
+    calls: Lookup<(NodeId, CallId), Key>,
+    stamped: Lookup<Key, WriteSet>,
+    /// The spent tombstones that writes have replaced, and everything they superseded.
+    spent: Lookup<Key, WriteSet>,
+}
+
+impl ContextOracle {
+    pub fn on_dot_issued(&mut self, truth: &Truth, key: &Key, dot: Dot, write: WriteId) {
+        let Some(place) = truth.place(write) else { return };
+        let of_key = self.writes.get_or_insert_with(key.clone(), BTreeMap::new);
+        of_key.entry(dot.actor).or_default().push((dot.counter, write, place));
+    }
+
+    pub fn on_stamped(&mut self, truth: &Truth, key: &Key, tombstones: &Siblings) {
+        self.stamped.get_or_insert_with(key.clone(), WriteSet::default).join(&truth.known_in(tombstones));
+    }
+
+    /// Called when a coordinator turns `before` into `after`. Returns the spent tombstones that this replaced
+    /// although the client had not read them, and everything they superseded.
+    pub fn on_replaced(
+        &mut self,
+        truth: &Truth,
+        key: &Key,
+        before: &Siblings,
+        after: &Siblings,
+    ) -> Option<WriteSet> {
+        let is_stamped = |write| self.stamped.get(key).is_some_and(|all| truth.is_among(write, all));
+        let gone = before
+            .versions()
+            .iter()
+            .filter(|version| version.value == Value::Tombstone && !after.versions().contains(version));
+        let spent = gone.filter_map(|version| {
+            truth.of_version(version).filter(|write| version.has_expired() || is_stamped(*write))
+        });
+        let mut unread = spent.filter(|write| !truth.is_among(*write, &truth.known_in(after))).peekable();
+        unread.peek()?;
+        let spent = truth.known_to(unread);
+        self.spent.get_or_insert_with(key.clone(), WriteSet::default).join(&spent);
+        Some(spent)
+    }
+
+    /// Returns the writes by `last`'s actor with counters above `after`, up to and including `last`.
+    pub fn writes_between(&self, key: &Key, after: u64, last: Dot) -> impl Iterator<Item = WriteId> {
+        let of_actor = self.writes.get(key).and_then(|writes| writes.get(&last.actor)).into_iter().flatten();
+        let later = of_actor.rev().take_while(move |(counter, ..)| *counter > after);
+        later.filter(move |(counter, ..)| *counter <= last.counter).map(|(_, write, _)| *write)
+    }
+
+    pub fn on_request(&mut self, node: NodeId, call: CallId, key: &Key) {
+        self.calls.insert((node, call), key.clone());
+    }
+
+    pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        [self.stamped.get_mut(key), self.spent.get_mut(key)]
+            .into_iter()
+            .flatten()
+            .for_each(|writes| writes.forget_before(floor));
+        if let Some(of_key) = self.writes.get_mut(key) {
+            of_key.values_mut().for_each(|writes| writes.retain(|(.., place)| *place >= floor));
+            of_key.retain(|_, writes| !writes.is_empty());
+        }
+    }
+
+    pub fn on_crash(&mut self, node: NodeId) {
+        self.calls.retain(|(other, _), _| *other != node);
+    }
+
+    pub fn on_response(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        call: (NodeId, CallId),
+        answer: Option<&Answer>,
+        findings: &mut Findings,
+    ) {
+        let Some(key) = self.calls.remove(&call) else { return };
+        let Some(answer) = answer else { return };
+        client_view::check(snapshot.at_ns, call.0, &key, answer, findings);
+        // The context of a single-value bucket is meant to cover the versions it hides.
+        if self.writes.get(&key).is_none()
+            || findings.skip_if(findings.one_value.period(&key).is_some(), Skip::OneValue)
+        {
+            return;
+        }
+        findings.count(Promise::ContextTruth, 1);
+        if let Some((dot, write)) = self.find_unknown_write(snapshot.truth, &key, answer) {
+            let facts = found(ViolationKind::Other, call.0, snapshot.at_ns).key(&key).write(write);
+            findings.add(Promise::ContextTruth, facts, || {
+                let at = seconds(snapshot.at_ns);
+                format!(
+                    "{} answered a request for {key} at {at} with a context that covers {write} ({dot}), which the answer \
+                     neither shows nor replaces",
+                    call.0
+                )
+            });
+        }
+    }
+
+    /// Finds a write that the context covers, although the response contains neither it nor a version that
+    /// superseded it.
+    fn find_unknown_write(&self, truth: &Truth, key: &Key, answer: &Answer) -> Option<(Dot, WriteId)> {
+        let writes = self.writes.get(key)?;
+        let mut known = truth.known_in(&answer.siblings);
+        self.spent.get(key).into_iter().for_each(|spent| known.join(spent));
+        answer.context().0.entries().iter().find_map(|covered| {
+            let of_actor = writes.get(&covered.actor)?.iter();
+            let mut within = of_actor.filter(|(counter, ..)| *counter <= covered.counter);
+            let (counter, write, _) = within.find(|(.., place)| !known.contains(*place))?;
+            Some((Dot { counter: *counter, ..*covered }, *write))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::version::{Context, Policy};
+
+    use super::*;
+    use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
+
+    /// Checks a response that contains the second of three writes, and whose context covers `seen`. The
+    /// second write superseded the first.
+    fn check_context(seen: &[Dot]) -> Vec<String> {
+        let mut history = TestHistory::new(3);
+        let first = history.write(&[]);
+        let writes = [first, history.write(&[first]), history.write(&[first])];
+        let mut oracle = ContextOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
+        let dots = [dot(1, 1), dot(1, 2), dot(2, 1)];
+        for (dot, write) in dots.into_iter().zip(writes) {
+            oracle.on_dot_issued(history.snapshot(0).truth, &key(), dot, write);
+        }
+        oracle.on_request(NodeId(3), CallId(1), &key());
+        let siblings = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
+        let seen = Some(Context(seen.iter().copied().collect()));
+        let answer = Answer { siblings, seen, dot: None, by: Vec::new() };
+        oracle.on_response(
+            &history.snapshot(2_000_000),
+            (NodeId(3), CallId(1)),
+            Some(&answer),
+            &mut findings,
+        );
+        findings.examples(Promise::ContextTruth).to_vec()
+    }
+
+    #[test]
+    fn a_context_covers_only_the_returned_versions_and_what_they_superseded() {
+        assert_eq!(check_context(&[dot(1, 2)]), [] as [&str; 0]);
+        assert_eq!(
+            check_context(&[dot(1, 2), dot(2, 1)]),
+            [
+                "n3 answered a request for b/k at 0.002 s with a context that covers w3 (n2.1.1:1), which the answer neither \
+                 shows nor replaces"
+            ]
+        );
+    }
+}

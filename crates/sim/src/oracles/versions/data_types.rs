@@ -1,0 +1,248 @@
+//! The `Merged` invariant: at the end of a run, a data type's value matches the updates that clients made.
+//!
+//! All homes of a key must then hold the same value. In a scenario without repair they may differ, so the
+//! oracle merges their values. The result is checked against the [specification](cartwheel_spec), based on
+//! what each client and coordinator had seen.
+
+mod forgetting;
+pub(crate) mod history;
+mod lineage;
+pub(crate) mod paths;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Exemption, Violation, ViolationKind};
+use cartwheel_core::Key;
+use cartwheel_core::datatype::MergedValue;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::internal::RETRIES_MIN;
+use cartwheel_core::replica::Write;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::version::{Dot, Policy, Siblings, Version};
+use cartwheel_spec::{History, Wrong};
+
+use self::history::{Execution, HistoryBuilder};
+use self::lineage::Lineage;
+use crate::oracles::Findings;
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
+use crate::workload::changes::{Change, Effect, effect, has_seen};
+use crate::workload::log::text;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Debug, Default)]
+pub struct DataTypeOracle {
+    executions: BTreeMap<RequestId, Vec<Execution>>,
+    executed: usize,
+    /// An empty history with the scenario's limits.
+    pub settings: History,
+    /// Whether all homes of a key must hold the same value at the end.
+    converges: bool,
+    /// Whether this is an application run. Its updates are in the change logs.
+    pub is_of_application: bool,
+    /// The updates whose last copy a fault destroyed.
+    pub destroyed: BTreeSet<RequestId>,
+    /// `None` if nothing expires in this scenario.
+    pub lineage: Option<Lineage>,
+    /// The updates that may have expired. Filled in at the end of the run.
+    pub expired: BTreeSet<RequestId>,
+    /// The increments that the specification allows to count again, listed once per extra count. Filled in at
+    /// the end of the run.
+    pub recounted: Vec<RequestId>,
+}
+
+impl DataTypeOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        let lineage = scenario.expiry.as_ref().map(|_| Lineage::default());
+        let limits = scenario.further.cluster.record_limits();
+        let mut settings = History::default();
+        settings.names_remembered = limits.names_max;
+        settings.retries_remembered = limits.retries_max.min(RETRIES_MIN);
+        Self { converges: scenario.cluster.converges(), lineage, settings, ..Self::default() }
+    }
+
+    /// Records that a coordinator holding `before` created `version`.
+    pub fn on_dot_issued(&mut self, request: RequestId, write: &Write, before: &Siblings, version: &Version) {
+        self.executed += 1;
+        let execution = Execution::new(self.executed, write, before, version);
+        self.executions.entry(request).or_default().push(execution);
+    }
+
+    /// Called when a fault destroys copies of the keys that satisfy `is_hit`.
+    pub fn on_copies_lost(&mut self, snapshot: &ClusterSnapshot<'_>, is_hit: impl Fn(&Key) -> bool) {
+        for (change, key) in
+            snapshot.truth.changes().iter().filter(|(change, key)| change.is_acked && is_hit(key))
+        {
+            if !self.dots(change).any(|dot| snapshot.readable_copies(key).any(|held| has_seen(held, dot))) {
+                self.destroyed.insert(change.request);
+            }
+        }
+    }
+
+    fn find_expired<'a>(
+        &mut self,
+        final_states: impl Iterator<Item = &'a Siblings>,
+        changes: &[(Change, Key)],
+    ) {
+        let Some(lineage) = &self.lineage else { return };
+        let [mortal, living] = lineage.mortal_and_living(final_states);
+        let has_any = |executions: &[Execution], dots: &BTreeSet<Dot>| {
+            executions.iter().any(|execution| dots.contains(&execution.dot))
+        };
+        let expired =
+            self.executions.iter().filter(|(_, all)| has_any(all, &mortal) && !has_any(all, &living));
+        self.expired = expired.map(|(request, _)| *request).collect();
+        // A client that reads an add as expired has still seen it, and removes it along with its field.
+        for (remove, _) in changes {
+            let Some(Effect::Remove(field, None)) = effect(&remove.op) else { continue };
+            for (add, _) in changes.iter().filter(|(add, _)| add.key == remove.key) {
+                if matches!(effect(&add.op), Some(Effect::Add(path, _)) if path == field)
+                    && self.dots(add).any(|dot| mortal.contains(&dot) && had_read(remove, dot))
+                {
+                    self.expired.insert(add.request);
+                }
+            }
+        }
+    }
+
+    pub fn finish(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
+        let changes = if self.is_of_application { &[] } else { snapshot.truth.changes() };
+        let keys: BTreeMap<usize, &Key> = changes.iter().map(|change| (change.0.key, &change.1)).collect();
+        findings.count(Promise::Merged, changes.len());
+        let held_by_homes = |key: &Key| -> Vec<&Siblings> {
+            let homes = ring.preference_list(key.token(), snapshot.n);
+            homes.homes().iter().map(|home| snapshot.disk(*home).read(key)).collect()
+        };
+        let merge = |all: Siblings, one: &Siblings| all.merge(one, Policy::KeepSiblings);
+        let states: Vec<Siblings> = keys
+            .values()
+            .map(|key| held_by_homes(key).into_iter().fold(Siblings::default(), merge))
+            .collect();
+        self.find_expired(states.iter(), changes);
+        for ((key_index, key), state) in keys.into_iter().zip(states) {
+            let values: Vec<_> = held_by_homes(key).into_iter().map(MergedValue::of_any).collect();
+            if self.converges && values.windows(2).any(|pair| pair[0] != pair[1]) {
+                let facts = Violation::of(ViolationKind::Diverged).key(key);
+                findings.add(Promise::Merged, facts, || {
+                    format!("at the end the homes of {key} hold different values")
+                });
+            }
+            let of_key = changes.iter().map(|(change, _)| change).filter(|change| change.key == key_index);
+            self.check_key(key, &state, of_key, findings);
+        }
+    }
+
+    fn check_key<'a>(
+        &mut self,
+        key: &Key,
+        state: &Siblings,
+        changes: impl Iterator<Item = &'a Change>,
+        findings: &mut Findings,
+    ) {
+        // An attempt that reached no home had no effect, unless the key has since expired and been reaped.
+        let changes: Vec<&Change> = changes.collect();
+        let known = state.context().0;
+        let mut effective = known.clone();
+        for change in &changes {
+            let all = self.executions.get(&change.request).into_iter().flatten();
+            all.filter(|execution| execution.may_be_reaped(&known))
+                .for_each(|execution| execution.add_to(&mut effective));
+        }
+        let counts = |change: &Change, execution: &Execution| {
+            let is_lost = || change.is_acked && !self.dots(change).any(|dot| effective.contains(dot));
+            effective.contains(execution.dot) || is_lost()
+        };
+        // An attempt that left no trace may also have been lost in a crash, or undone by a restore.
+        let is_certain =
+            |change: &Change, execution: &Execution| change.is_acked || known.contains(execution.dot);
+        let (history, executions) = self.history(changes.into_iter(), counts, is_certain);
+        let reading = paths::reading(MergedValue::of_any(state).as_deref());
+        for mismatch in history.check(&reading, &(0..=history::end_time(state))) {
+            let suspects = mismatch.writes.iter().map(|&id| executions[id].0);
+            let facts = match mismatch.wrong {
+                Wrong::Lost => self.facts(state, suspects),
+                // Any update could be the missing remove.
+                _ => self.facts(state, executions.iter().map(|(change, _)| *change)),
+            };
+            findings.add(Promise::Merged, facts.key(key), || paths::describe(key, &mismatch));
+        }
+        let recounted =
+            self.recounts(&history, &executions).map(|id| executions[id].0.request).collect::<Vec<_>>();
+        self.recounted.extend(recounted);
+    }
+
+    /// Returns the history of the executions of `changes` that satisfy `counts`, and those executions in the
+    /// same order.
+    fn history<'a, 'b: 'a>(
+        &'a self,
+        changes: impl Iterator<Item = &'b Change>,
+        counts: impl Fn(&Change, &Execution) -> bool,
+        is_certain: impl Fn(&Change, &Execution) -> bool,
+    ) -> (History, Vec<(&'a Change, &'a Execution)>) {
+        let mut executions = Vec::new();
+        for change in changes {
+            let all = self.executions.get(&change.request).into_iter().flatten();
+            executions.extend(
+                all.filter(|execution| counts(change, execution)).map(|execution| (change, execution)),
+            );
+        }
+        executions.sort_by_key(|(_, execution)| execution.number);
+        let mut builder = HistoryBuilder::new(&self.settings);
+        for (change, execution) in &executions {
+            builder.add(
+                execution,
+                Some((&change.op, change.context.as_ref())),
+                is_certain(change, execution),
+            );
+        }
+        (builder.history, executions)
+    }
+
+    /// Returns the indices of the retries that a counter may count again.
+    fn recounts(
+        &self,
+        history: &History,
+        executions: &[(&Change, &Execution)],
+    ) -> impl Iterator<Item = usize> {
+        (0..executions.len()).filter(move |&id| {
+            let (change, execution) = executions[id];
+            self.is_repeated_increment(change) && (execution.may_count_again || history.may_count_again(id))
+        })
+    }
+
+    fn is_repeated_increment(&self, change: &Change) -> bool {
+        self.dots(change).nth(1).is_some() && matches!(effect(&change.op), Some(Effect::Count(..)))
+    }
+
+    /// Describes the first acknowledged update among `suspects` that is missing from the final `state`.
+    fn facts<'a>(&self, state: &Siblings, mut suspects: impl Iterator<Item = &'a Change>) -> Violation {
+        let is_lost = |change: &&Change| {
+            change.is_acked
+                && !self.expired.contains(&change.request)
+                && !self.dots(change).any(|dot| has_seen(state, dot))
+        };
+        let Some(change) = suspects.find(is_lost) else { return Violation::default() };
+        let exemption = self.destroyed.contains(&change.request).then_some(Exemption::LastCopyDestroyed);
+        let facts = Violation::of(ViolationKind::Lost).request(change.request.0).exemption(exemption);
+        facts.detail(effect(&change.op).map(|effect| describe(&effect)).unwrap_or_default())
+    }
+
+    fn dots(&self, change: &Change) -> impl Iterator<Item = Dot> {
+        self.executions.get(&change.request).into_iter().flatten().map(|execution| execution.dot)
+    }
+}
+
+/// Returns a clause such as `adds 5 to the counter`.
+fn describe(effect: &Effect) -> String {
+    match effect {
+        Effect::Count(_, amount) => format!("adds {amount} to the counter"),
+        Effect::Add(_, element) => format!("adds {} to the set", text(element)),
+        Effect::Remove(_, Some(element)) => format!("removes {} from the set", text(element)),
+        Effect::Remove(_, None) => "removes the inner map".into(),
+        Effect::Assign(..) => "assigns the register".into(),
+    }
+}
+
+fn had_read(remove: &Change, dot: Dot) -> bool {
+    remove.context.as_ref().is_none_or(|context| context.0.contains(dot))
+}

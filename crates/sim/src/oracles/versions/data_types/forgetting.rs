@@ -1,0 +1,125 @@
+//! Chooses the data type updates that a long run can forget, because the remaining ones constrain the final
+//! value just as much.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cartwheel_core::Key;
+use cartwheel_core::datatype::MergedValue;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Siblings;
+
+use super::{DataTypeOracle, had_read};
+use crate::workload::changes::{Change, Effect, Path, effect, has_seen, register_values};
+use crate::workload::{Obsolete, Truth};
+
+impl DataTypeOracle {
+    /// Returns the acknowledged updates that all `states` of their key contain, except assignments that one
+    /// of them still holds.
+    pub fn settled(&self, truth: &Truth, states: &BTreeMap<&Key, Vec<&Siblings>>) -> BTreeSet<RequestId> {
+        let mut values: BTreeMap<&Key, Vec<_>> = BTreeMap::new();
+        let mut is_settled = |change: &Change, key| {
+            let Some((key, states)) = states.get_key_value(key) else { return false };
+            let mut is_held = |path: &Path, assigned: &Bytes| {
+                let merged = || states.iter().filter_map(|state| MergedValue::of_any(state)).collect();
+                let values = values.entry(key).or_insert_with(merged);
+                values.iter().any(|value| register_values(value, path).any(|held| held == assigned))
+            };
+            // An update that may still expire cannot stand in for others.
+            change.is_acked
+                && self.lineage.is_none()
+                && self.dots(change).all(|dot| states.iter().all(|state| has_seen(state, dot)))
+                && !matches!(effect(&change.op), Some(Effect::Assign(path, assigned)) if is_held(&path, &assigned))
+        };
+        truth
+            .changes()
+            .iter()
+            .filter(|(change, key)| is_settled(change, key))
+            .map(|(change, _)| change.request)
+            .collect()
+    }
+
+    /// Returns the updates to forget. One increment of each counter absorbs the sum of the others. Each
+    /// element keeps its last two adds, one add that no acknowledged remove has seen, and a remove for each
+    /// remaining add.
+    pub fn obsolete(&self, truth: &Truth, settled: &BTreeSet<RequestId>) -> Obsolete {
+        let mut obsolete = Obsolete::default();
+        let mut sums: BTreeMap<(usize, Path), (RequestId, i64)> = BTreeMap::new();
+        let mut adds: BTreeMap<(usize, Path), BTreeMap<Bytes, Vec<&Change>>> = BTreeMap::new();
+        let mut removes: BTreeMap<(usize, Path), Vec<_>> = BTreeMap::new();
+        for (change, _) in truth.changes() {
+            let is_settled = change.is_acked
+                && settled.contains(&change.request)
+                && !self.destroyed.contains(&change.request)
+                && !self.is_repeated_increment(change);
+            obsolete.changes.extend(is_settled.then_some(change.request));
+            match effect(&change.op) {
+                Some(Effect::Count(path, amount)) if is_settled => {
+                    let sum = sums.entry((change.key, path)).or_insert((change.request, 0));
+                    *sum = (change.request, sum.1 + amount);
+                }
+                Some(Effect::Add(path, element)) => {
+                    adds.entry((change.key, path)).or_default().entry(element).or_default().push(change);
+                }
+                Some(Effect::Remove(path, element)) => {
+                    removes.entry((change.key, path)).or_default().push((element, change));
+                }
+                _ => {}
+            }
+        }
+        obsolete.sums = sums.into_values().collect();
+        obsolete.changes.retain(|request| !obsolete.sums.contains_key(request));
+        for (set, elements) in &adds {
+            for (element, adds) in elements {
+                let removes = removes.get(set).into_iter().flatten();
+                let removes = removes.filter(|(what, _)| what.as_ref().is_none_or(|what| what == element));
+                self.keep_element(
+                    adds,
+                    &removes.map(|(_, remove)| *remove).collect::<Vec<_>>(),
+                    &mut obsolete.changes,
+                );
+            }
+        }
+        obsolete
+    }
+
+    /// Removes from `obsolete` the updates that one element still needs.
+    fn keep_element(&self, adds: &[&Change], removes: &[&Change], obsolete: &mut BTreeSet<RequestId>) {
+        let old: Vec<&Change> = adds.iter().copied().filter(|add| obsolete.contains(&add.request)).collect();
+        let unseen = old.iter().rfind(|add| !self.is_removed(add, removes));
+        old.iter().rev().take(2).chain(unseen).for_each(|add| _ = obsolete.remove(&add.request));
+        let kept: Vec<&Change> =
+            adds.iter().copied().filter(|add| !obsolete.contains(&add.request)).collect();
+        for dot in kept.into_iter().flat_map(|add| self.dots(add)) {
+            let first = removes.iter().find(|remove| remove.is_acked && had_read(remove, dot));
+            first.iter().for_each(|remove| _ = obsolete.remove(&remove.request));
+        }
+    }
+
+    fn is_removed(&self, add: &Change, removes: &[&Change]) -> bool {
+        self.dots(add).all(|dot| removes.iter().any(|remove| remove.is_acked && had_read(remove, dot)))
+    }
+
+    /// Records which retries may count again, since that depends on updates that the run is about to forget.
+    pub fn note_recounts(&mut self, truth: &Truth) {
+        let changes = || truth.changes().iter().map(|(change, _)| change);
+        let keys: BTreeSet<usize> =
+            changes().filter(|change| self.is_repeated_increment(change)).map(|change| change.key).collect();
+        for key in keys {
+            let (history, executions) =
+                self.history(changes().filter(|change| change.key == key), |_, _| true, |_, _| true);
+            let recounts = self
+                .recounts(&history, &executions)
+                .map(|id| (executions[id].0.request, executions[id].1.dot));
+            for (request, dot) in recounts.collect::<Vec<_>>() {
+                let all = self.executions.get_mut(&request).into_iter().flatten();
+                all.filter(|execution| execution.dot == dot)
+                    .for_each(|execution| execution.may_count_again = true);
+            }
+        }
+    }
+
+    pub fn forget(&mut self, changes: &BTreeSet<RequestId>) {
+        self.executions.retain(|request, _| !changes.contains(request));
+    }
+}

@@ -1,0 +1,193 @@
+//! Two invariants about dots:
+//!
+//! - `DotUnique`: no dot is issued twice.
+//! - `ClockMonotone`: an actor's counter for a key starts at 1, and each write in any of its lanes (derived
+//!   actors) increments it, or raises it to the time of an assignment. The actor must belong to the node, to
+//!   its store, and to a boot since the store's last unclean shutdown.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::Key;
+use cartwheel_core::id::{RequestId, StoreId};
+use cartwheel_core::internal::first_lane;
+use cartwheel_core::version::{Actor, Dot};
+
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::lookup::Lookup;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+
+#[derive(Clone, Copy, Debug)]
+pub struct IssuedDot<'a> {
+    pub at_ns: u64,
+    pub node: NodeIndex,
+    pub key: &'a Key,
+    pub dot: Dot,
+    pub request: RequestId,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NodeStart {
+    pub store: StoreId,
+    pub boot: u64,
+    /// The oldest boot whose actors the node may still use, because there has been no unclean shutdown since.
+    pub continuous_since: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct DotOracle {
+    starts: BTreeMap<NodeIndex, NodeStart>,
+    issued: Lookup<(Key, Dot), (RequestId, u64)>,
+    last: Lookup<(Key, Actor), u64>,
+    /// Whether to skip checking that an actor belongs to its node. Some planted bugs break that rule, and
+    /// other checks must detect them.
+    ignores_owners: bool,
+}
+
+impl DotOracle {
+    pub fn new(ignores_owners: bool) -> Self {
+        Self { ignores_owners, ..Self::default() }
+    }
+
+    pub fn on_start(&mut self, node: NodeIndex, start: NodeStart) {
+        self.starts.insert(node, start);
+    }
+
+    /// Forgets old dots. If one is issued again, the counter check still catches it.
+    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool) {
+        self.issued.retain(|_, (request, _)| !is_old(*request));
+    }
+
+    /// Checks a new dot. `may_skip` is set if its counter is the time of an assignment.
+    pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, may_skip: bool, findings: &mut Findings) {
+        findings.count(Promise::DotUnique, 1);
+        findings.count(Promise::ClockMonotone, 1);
+        let IssuedDot { at_ns, node, key, dot, request } = issued;
+        let (first, first_ns) = *self.issued.get_or_insert_with((key.clone(), dot), || (request, at_ns));
+        if first != request {
+            let facts = found(ViolationKind::DotReused, node.id(), at_ns).key(key);
+            findings.add(Promise::DotUnique, facts, || {
+                let first = seconds(first_ns);
+                let second = seconds(at_ns);
+                format!("{node} issued {dot} for {key} at {second}, but it had identified another write since {first}")
+            });
+        }
+        let last = self.last.get_or_insert_with((key.clone(), first_lane(dot.actor)), || 0);
+        let before = std::mem::replace(last, dot.counter);
+        if dot.counter != before + 1 && !(may_skip && dot.counter > before) {
+            let facts = found(ViolationKind::Miscounted, node.id(), at_ns)
+                .key(key)
+                .detail(format!("that actor's counter was at {before}"));
+            findings.add(Promise::ClockMonotone, facts, || {
+                let at = seconds(at_ns);
+                format!("{node} issued {dot} for {key} at {at}, but that actor's counter was at {before}")
+            });
+        }
+        let Actor { node: owner, store, boot, .. } = dot.actor;
+        let is_own = self.starts.get(&node).is_some_and(|start| {
+            owner == node.id()
+                && store == start.store
+                && (start.continuous_since..=start.boot).contains(&boot)
+        });
+        if !is_own && !self.ignores_owners {
+            let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
+            findings.add(Promise::ClockMonotone, facts, || {
+                let at = seconds(at_ns);
+                let start = self.starts.get(&node);
+                let may = start.map_or_else(String::new, |start| {
+                    let NodeStart { store, boot, continuous_since } = start;
+                    format!(
+                        ": its store is {:x}, its boots since the last unclean stop are {continuous_since} to {boot}",
+                        store.0
+                    )
+                });
+                format!("{node} issued {dot:?} for {key} at {at}, but may not use that actor{may}")
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::version::Policy;
+
+    use super::*;
+    use crate::oracles::test_history::{dot, key};
+
+    /// Counters from this value up represent the times of assignments.
+    const TIME: u64 = 1_000;
+    const START: NodeStart = NodeStart { store: StoreId(1), boot: 1, continuous_since: 1 };
+
+    fn check_dots(start: NodeStart, dots: &[(Dot, u128)]) -> Findings {
+        let mut oracle = DotOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
+        oracle.on_start(NodeIndex::FIRST, start);
+        for &(dot, request) in dots {
+            let request = RequestId(request);
+            oracle.on_dot_issued(
+                IssuedDot { at_ns: 5_000_000, node: NodeIndex::FIRST, key: &key(), dot, request },
+                dot.counter >= TIME,
+                &mut findings,
+            );
+        }
+        findings
+    }
+
+    #[test]
+    fn counting_by_one_is_allowed() {
+        let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 2), 2), (dot(1, 3), 3)]);
+        assert!(
+            [Promise::DotUnique, Promise::ClockMonotone]
+                .iter()
+                .all(|promise| findings.examples(*promise).is_empty())
+        );
+    }
+
+    #[test]
+    fn a_repeated_dot_violates_both_invariants() {
+        let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 1), 2)]);
+        assert_eq!(
+            findings.examples(Promise::DotUnique),
+            ["n1 issued n1.1.1:1 for b/k at 0.005 s, but it had identified another write since 0.005 s"]
+        );
+        assert_eq!(
+            findings.examples(Promise::ClockMonotone),
+            ["n1 issued n1.1.1:1 for b/k at 0.005 s, but that actor's counter was at 1"]
+        );
+    }
+
+    #[test]
+    fn gaps_in_the_count_are_reported() {
+        let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 3), 2)]);
+        assert_eq!(findings.examples(Promise::ClockMonotone).len(), 1);
+    }
+
+    #[test]
+    fn an_assignment_may_raise_the_count_to_its_time_but_not_lower_it() {
+        let violations = |counters: [u64; 2]| {
+            let findings = check_dots(START, &[(dot(1, counters[0]), 1), (dot(1, counters[1]), 2)]);
+            findings.examples(Promise::ClockMonotone).len()
+        };
+        assert_eq!([violations([1, TIME]), violations([TIME + 1, TIME])], [0, 1]);
+    }
+
+    #[test]
+    fn actors_of_other_nodes_other_disks_and_boots_before_an_unclean_stop_are_reported() {
+        assert_eq!(check_dots(START, &[(dot(2, 1), 1)]).examples(Promise::ClockMonotone).len(), 1);
+        let wiped = NodeStart { store: StoreId(2), ..START };
+        assert_eq!(check_dots(wiped, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone).len(), 1);
+        let crashed = NodeStart { boot: 2, continuous_since: 2, ..START };
+        assert_eq!(
+            check_dots(crashed, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone),
+            [
+                "n1 issued n1.1.1.1:1 for b/k at 0.005 s, but may not use that actor: its store is 1, its boots \
+              since the last unclean stop are 2 to 2"
+            ]
+        );
+        let stopped = NodeStart { boot: 2, continuous_since: 1, ..START };
+        assert_eq!(check_dots(stopped, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone).len(), 0);
+    }
+}

@@ -1,0 +1,442 @@
+//! The `Expires` invariant: a value disappears when its time to live is up, no earlier or later than clock
+//! errors explain, and stays gone.
+//!
+//! One node sets the expiry time, and another may decide that it has passed. Each may be as wrong as the
+//! majority of the clocks it could read. A minority of wrong clocks excuses nothing while a node can read the
+//! others. A node that has not read a majority has no excuse for creating a tombstone.
+
+mod clock_errors;
+mod requested_ttls;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use cartwheel_check::{Violation, ViolationKind, WriteId};
+use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::internal::{Message, Output, StorageOp};
+use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Dot, Expiry, Siblings, Value, Version};
+use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Key};
+
+use self::clock_errors::{ClockErrors, Leads};
+use self::requested_ttls::RequestedTtls;
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
+use crate::util::lookup::Lookup;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+const SECOND_NS: u64 = 1_000_000_000;
+
+#[derive(Debug, Default)]
+pub struct ExpiryOracle {
+    /// `None` as long as nothing can expire, in which case the oracle checks nothing.
+    bucket_ttl: Option<u32>,
+    /// Present only in application runs.
+    requested_ttls: Option<RequestedTtls>,
+    /// Bounds on the clock error of all writes so far. The next two fields are the same for listings and
+    /// tombstones.
+    of_writes: Option<Leads>,
+    of_listings: Option<Leads>,
+    of_tombstones: Option<Leads>,
+    /// Bounds on the clock error of the current step's responses.
+    of_responses: Option<Leads>,
+    /// The latest time that any node had reason to assume.
+    pub latest_wall: WallTime,
+    lives: Lookup<Mortal, Life>,
+    /// For each data type update, a time that its coordinator knew had passed when it started.
+    changes: Lookup<(NodeId, RequestId), WallTime>,
+    /// Until when each node has a put whose timeout is too short to wait for all clock readings.
+    hurried_until_ns: BTreeMap<NodeId, u64>,
+    /// The writes that a disk or a response has shown as expired.
+    pub expired: BTreeSet<WriteId>,
+    pub expired_count: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Mortal {
+    Put(WriteId),
+    /// Tracked only for an application's data types.
+    Change(RequestId),
+}
+
+impl Mortal {
+    fn put(self) -> Option<WriteId> {
+        if let Self::Put(write) = self { Some(write) } else { None }
+    }
+}
+
+impl fmt::Display for Mortal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Put(write) => write.fmt(f),
+            Self::Change(_) => f.write_str("a change of a data type"),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Life {
+    /// The write's time to live lies between this and `longest_ttl_ns`. Both are 0 if it must never expire.
+    ttl_ns: u64,
+    longest_ttl_ns: u64,
+    follows_bucket: bool,
+    has_ended: bool,
+    /// When the write first reached a node.
+    began_ns: u64,
+    /// When the write last got a dot.
+    stored_ns: u64,
+    /// `false` if the write reached a node that may not have known its bucket's `ttl`.
+    must_expire: bool,
+}
+
+impl Life {
+    fn allow(&mut self, ttl: u32) {
+        let ns = u64::from(ttl) * SECOND_NS;
+        self.must_expire &= ns > 0;
+        self.ttl_ns = [self.ttl_ns, ns].into_iter().filter(|ns| *ns > 0).min().unwrap_or(0);
+        self.longest_ttl_ns = self.longest_ttl_ns.max(ns);
+    }
+
+    fn describe(&self, error_ns: u64) -> String {
+        let [began, ttl, error] = [self.began_ns, self.ttl_ns, error_ns].map(seconds);
+        format!("it arrived at {began} with {ttl} to live, and the clocks explain an error of {error}")
+    }
+}
+
+/// Returns the maximum by which a time within `ahead` can lead one within `behind`.
+fn gap_ns(behind: Option<Leads>, ahead: Option<Leads>) -> u64 {
+    let gap_us = behind.zip(ahead).map_or(0, |(behind, ahead)| ahead.most - behind.least);
+    // Wall clocks truncate to microseconds.
+    (u64::try_from(gap_us).unwrap_or(0) + 1) * 1_000
+}
+
+/// Returns an update from `before` that `version` contains, although the data type had expired by the time
+/// `passed`.
+fn revived_change(before: &Siblings, version: &Version, passed: WallTime) -> Option<Dot> {
+    let Value::DataType(value) = &version.value else { return None };
+    let held = || {
+        let with_value = before.versions().iter().filter(|held| !held.has_expired());
+        with_value.filter(|held| matches!(held.value, Value::DataType(_)))
+    };
+    let has_expired = held().all(|held| held.expiry.is_due(passed));
+    held().map(|held| held.dot).find(|dot| has_expired && value.clock().contains(*dot))
+}
+
+impl ExpiryOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        Self { bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl), ..Self::default() }
+    }
+
+    /// Switches to application mode. The checks are expensive, so they start only with the first time to
+    /// live.
+    pub fn serve_application(&mut self) {
+        self.bucket_ttl = None;
+        self.requested_ttls = Some(RequestedTtls::default());
+    }
+
+    pub fn on_admin_request(&mut self, op: &AdminOp) {
+        if self.requested_ttls.as_mut().and_then(|ttls| ttls.add(op)) > Some(0) {
+            self.bucket_ttl = Some(0);
+        }
+    }
+
+    fn mortal(&self, write: Option<WriteId>, request: RequestId) -> Option<Mortal> {
+        write.map(Mortal::Put).or(self.requested_ttls.as_ref().map(|_| Mortal::Change(request)))
+    }
+
+    /// Called after `node` has handled an input, before its outputs are executed.
+    pub fn on_step(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, outputs: &[Output]) {
+        let is_gossip = |output: &Output| {
+            matches!(output, Output::Send { message: Message::Swim(_) | Message::Membership(_), .. })
+        };
+        if self.bucket_ttl.is_none() || outputs.iter().all(is_gossip) {
+            return;
+        }
+        let process = &snapshot.processes[node.position()];
+        let at_ns = snapshot.at_ns;
+        let Some(status) = process.status() else {
+            return;
+        };
+        let Some(errors) = ClockErrors::of(process, at_ns) else {
+            return;
+        };
+        let now = process.clock.read(at_ns);
+        // After starting, a node must give its peers time to answer.
+        let has_waited = now.monotonic
+            >= process.clock.read(process.started_ns).monotonic + process.config.replica_timeout;
+        self.of_responses = (errors.has_majority || has_waited).then_some(errors.of_reads);
+        if errors.has_majority {
+            errors.of_reads.add_to(&mut self.of_tombstones);
+            self.note_time(at_ns, errors.of_reads);
+        }
+        let passed = (at_ns / 1_000).saturating_add_signed(errors.of_reads.least);
+        let is_sure = errors.has_majority && !status.awaits_clocks(now);
+        self.note_changes(status.node(), outputs, WallTime(if is_sure { passed } else { 0 }));
+        // A node that reports it is not starting requests needs no allowance for any.
+        let takes_part = status.serves() || process.takes_part(at_ns);
+        let is_hurried = self.hurried_until_ns.get(&status.node()).is_some_and(|&until| at_ns <= until);
+        let may_begin = !status.awaits_clocks(now) || is_hurried && errors.has_majority;
+        if self.of_responses.is_some() && takes_part && may_begin {
+            errors.of_reads.add_to(&mut self.of_listings);
+            errors.of_writes.add_to(&mut self.of_writes);
+            self.note_time(at_ns, errors.of_writes);
+        }
+    }
+
+    fn note_changes(&mut self, node: NodeId, outputs: &[Output], passed: WallTime) {
+        for output in outputs {
+            if let Output::Storage(request) = output
+                && let StorageOp::Apply { update, .. } = &request.op
+                && let Some(write) = update.write()
+                && matches!(write.value, WriteContent::Changed(_))
+            {
+                let earliest = self.changes.get_or_insert_with((node, write.request), || passed);
+                *earliest = passed.min(*earliest);
+            }
+        }
+    }
+
+    /// Checks that a coordinator that updated a data type from `before` to `version` did not carry over an
+    /// expired value.
+    pub fn on_changed(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        key: &Key,
+        before: &Siblings,
+        version: &Version,
+        findings: &mut Findings,
+    ) {
+        let Some(passed) = self.changes.remove(&(node, version.request)) else { return };
+        if let Some(dot) = revived_change(before, version, passed) {
+            let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+            findings.add(Promise::Expires, facts, || {
+                let at = seconds(snapshot.at_ns);
+                format!(
+                    "{key} had expired when {node} changed it at {at}, but the new value still contains {dot}"
+                )
+            });
+        }
+    }
+
+    fn note_time(&mut self, at_ns: u64, leads: Leads) {
+        self.latest_wall = self.latest_wall.max(WallTime((at_ns / 1_000).saturating_add_signed(leads.most)));
+    }
+
+    /// Returns the earliest time that a listing may have used since `since_ns`.
+    pub fn earliest_wall(&self, since_ns: u64) -> WallTime {
+        WallTime((since_ns / 1_000).saturating_add_signed(self.of_listings.map_or(0, |leads| leads.least)))
+    }
+
+    pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
+        let (ClientOp::Put { value: Value::Data(_), options, .. } | ClientOp::Update { options, .. }) =
+            &request.op
+        else {
+            return;
+        };
+        let ttl = match (&self.requested_ttls, self.bucket_ttl) {
+            (Some(_), _) => options.ttl,
+            (None, Some(bucket_ttl)) => options.ttl.or(Some(bucket_ttl)),
+            (None, None) => return,
+        };
+        if ttl > Some(0) {
+            self.bucket_ttl.get_or_insert(0);
+        }
+        let Some(write) = self.mortal(snapshot.truth.of_request(request.request), request.request) else {
+            return;
+        };
+        let began_ns = snapshot.at_ns;
+        let process = &snapshot.processes[NodeIndex::from_id(node).position()];
+        let timeout = request.timeout.unwrap_or(process.config.request_timeout);
+        // Waiting for the node to start counts against the same timeout.
+        if timeout / 4 < process.config.replica_timeout || !process.takes_part(began_ns) {
+            let until_ns = self.hurried_until_ns.entry(node).or_default();
+            *until_ns = (began_ns + timeout.as_nanos() as u64).max(*until_ns);
+        }
+        // A request that has to wait uses the bucket properties of a later moment.
+        let now = process.clock.read(began_ns);
+        let status = snapshot.status(node).filter(|status| status.serves() && !status.awaits_clocks(now));
+        let knows_bucket = status.is_some_and(|status| status.effective_props_of_key(&request.key).ttl > 0);
+        let life = || Life { began_ns, stored_ns: began_ns, must_expire: true, ..Life::default() };
+        let life = self.lives.get_or_insert_with(write, life);
+        life.must_expire &= options.ttl.is_some() || knows_bucket;
+        match ttl {
+            Some(ttl) => life.allow(ttl),
+            None => life.follows_bucket = true,
+        }
+    }
+
+    /// Called when a coordinator updates a data type, after dropping what has expired at `now`.
+    pub fn on_change(&self, key: &Key, before: &Siblings, now: WallTime, findings: &mut Findings) {
+        if before.next_expiry().is_due(now) && !before.next_expiry().is_due(self.latest_wall) {
+            findings.add(Promise::Expires, Violation::of(ViolationKind::Other).key(key), || {
+                format!("a change emptied {key} before it had expired")
+            });
+        }
+    }
+
+    pub fn on_dot_issued(
+        &mut self,
+        (at_ns, key): (u64, &Key),
+        id: Option<WriteId>,
+        write: &Write,
+        findings: &mut Findings,
+    ) {
+        let Some(id) = self.mortal(id, write.request) else { return };
+        let Some(life) = self.lives.get_mut(&id) else { return };
+        life.stored_ns = at_ns;
+        if life.follows_bucket {
+            self.requested_ttls.iter().flat_map(|ttls| ttls.of(key)).for_each(|ttl| life.allow(ttl));
+        }
+        if life.must_expire && write.expiry == Expiry::NEVER {
+            let facts = Violation::of(ViolationKind::Other).key(key).at_ns(at_ns);
+            findings.add(Promise::Expires, facts, || {
+                format!("{id} was stored at {} without its expiry", seconds(at_ns))
+            });
+        }
+    }
+
+    pub fn on_update(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        key: &Key,
+        (before, after): (&Siblings, &Siblings),
+        findings: &mut Findings,
+    ) {
+        if self.bucket_ttl.is_none() {
+            return;
+        }
+        let had_expired = |version: &Version| {
+            before.versions().iter().any(|old| old.dot == version.dot && old.has_expired())
+        };
+        for version in after.versions() {
+            if version.has_expired() {
+                self.check_expired(
+                    snapshot,
+                    node,
+                    version,
+                    gap_ns(self.of_writes, self.of_tombstones),
+                    findings,
+                );
+            } else if had_expired(version) {
+                let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
+                findings.add(Promise::Expires, facts, || {
+                    let dot = version.dot;
+                    let at = seconds(snapshot.at_ns);
+                    format!("{dot} of {key} had expired on {node}, and has its value again at {at}")
+                });
+            }
+        }
+    }
+
+    pub fn on_response(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        state: &Siblings,
+        findings: &mut Findings,
+    ) {
+        for version in state.versions().iter().filter(|_| self.bucket_ttl.is_some()).collect::<Vec<_>>() {
+            if version.has_expired() {
+                let early_ns =
+                    gap_ns(self.of_writes, self.of_tombstones).max(gap_ns(self.of_writes, self.of_responses));
+                self.check_expired(snapshot, node, version, early_ns, findings);
+                continue;
+            }
+            // The versions of a data type expire together, with the last one.
+            let is_data_type = |other: &Version| matches!(other.value, Value::DataType(_));
+            if is_data_type(version)
+                && state.versions().iter().any(|other| is_data_type(other) && other.expiry > version.expiry)
+            {
+                continue;
+            }
+            let Some(write) = self.mortal(snapshot.truth.of_version(version), version.request) else {
+                continue;
+            };
+            let Some(life) = self.lives.get(&write).filter(|_| version.expiry != Expiry::NEVER) else {
+                continue;
+            };
+            let late_ns = gap_ns(self.of_responses, self.of_writes);
+            if snapshot.at_ns > life.stored_ns + life.longest_ttl_ns + late_ns {
+                let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
+                findings.add(Promise::Expires, facts, || {
+                    format!(
+                        "{node} still returns {write} at {}: {}",
+                        seconds(snapshot.at_ns),
+                        life.describe(late_ns)
+                    )
+                });
+            }
+        }
+    }
+
+    fn check_expired(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        version: &Version,
+        early_ns: u64,
+        findings: &mut Findings,
+    ) {
+        // An attempt that a retry superseded can leave a tombstone without a timestamp.
+        let request = snapshot.truth.own_request(version.request, &version.value);
+        if version.written_at == WallTime(0) && snapshot.truth.is_repeated(request) {
+            return;
+        }
+        let Some(write) = self.mortal(snapshot.truth.of_version(version), version.request) else { return };
+        let is_new = match write {
+            Mortal::Put(write) => self.expired.insert(write),
+            Mortal::Change(_) => {
+                self.lives.get_mut(&write).is_some_and(|life| !std::mem::replace(&mut life.has_ended, true))
+            }
+        };
+        if is_new {
+            self.expired_count += 1;
+            findings.count(Promise::Expires, 1);
+        }
+        let at = seconds(snapshot.at_ns);
+        match self.lives.get(&write).filter(|life| life.ttl_ns > 0) {
+            None => findings.add(
+                Promise::Expires,
+                found(ViolationKind::Other, node, snapshot.at_ns).write(write.put()),
+                || format!("{write} expired on {node} at {at}, but had no time to live"),
+            ),
+            Some(life) if snapshot.at_ns + early_ns < life.began_ns + life.ttl_ns => {
+                let facts = found(ViolationKind::WrongExpiry, node, snapshot.at_ns).write(write.put());
+                findings.add(Promise::Expires, facts, || {
+                    format!("{write} expired early on {node} at {at}: {}", life.describe(early_ns))
+                });
+            }
+            Some(_) => {}
+        }
+    }
+
+    pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
+        self.lives.retain(|write, _| !matches!(write, Mortal::Put(write) if !keep(write)));
+        self.expired.retain(keep);
+        self.changes.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::entries::foreign_export;
+
+    #[test]
+    fn a_change_may_build_on_a_data_type_only_until_that_has_expired() {
+        let counter =
+            |number| foreign_export(Some(cartwheel_core::datatype::Kind::Counter), number, WallTime(1));
+        let old = Version { expiry: Expiry(WallTime(10)), ..counter(0).versions()[0].clone() };
+        let before = Siblings::from_versions(vec![old.clone()]);
+        assert_eq!(revived_change(&before, &old, WallTime(9)), None);
+        assert_eq!(revived_change(&before, &old, WallTime(10)), Some(old.dot));
+        assert_eq!(revived_change(&before, &counter(1).versions()[0], WallTime(10)), None);
+    }
+}

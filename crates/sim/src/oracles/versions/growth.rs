@@ -1,0 +1,159 @@
+//! The `Bounded` invariant: a key's metadata grows only with node restarts, however often the key is written,
+//! deleted, expired or retried.
+//!
+//! - A node gives a key a new actor only after a restart, or after it had no record of the key.
+//! - A causal history remembers a limited number of retries.
+//!
+//! The tests in `crates/spec` measure the resulting size in bytes.
+
+use cartwheel_check::ViolationKind;
+use cartwheel_core::Key;
+use cartwheel_core::internal::{Change, RETRIES_MIN, Update, first_lane};
+use cartwheel_core::version::{Actor, Policy, Siblings};
+
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
+use crate::util::lookup::Lookup;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+
+/// The default of `past_entries_max` on real nodes.
+const PAST_ENTRIES: usize = 256;
+
+#[derive(Debug, Default)]
+pub struct GrowthOracle {
+    /// The actor of each node's last write to a key, as long as the node has kept the record.
+    actors: Lookup<(NodeIndex, Key), Option<Actor>>,
+    retries_max: usize,
+}
+
+impl GrowthOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        let room = (PAST_ENTRIES.max(scenario.cluster.past_entries_max as usize) / 2).max(RETRIES_MIN);
+        let retries_max = room.min(scenario.further.cluster.record_limits().retries_max);
+        Self { actors: Lookup::default(), retries_max }
+    }
+
+    pub fn on_record_lost(&mut self, node: NodeIndex, key: &Key) {
+        if let Some(actor) = self.actors.get_mut(&(node, key.clone())) {
+            *actor = None;
+        }
+    }
+
+    /// Forgets the node's actors, because a boot from a stale disk can reuse an earlier boot count.
+    pub fn on_disk_lost(&mut self, node: NodeIndex) {
+        self.actors.retain(|(of, _), _| *of != node);
+    }
+
+    pub fn on_update(
+        &mut self,
+        (at_ns, node): (u64, NodeIndex),
+        key: &Key,
+        update: &Update,
+        (before, change): (&Siblings, &Change),
+        findings: &mut Findings,
+    ) {
+        if before.is_empty() || matches!(update, Update::Salvage { .. }) {
+            self.on_record_lost(node, key);
+        }
+        let is_new = |dot: &_| update.write().is_some() && !before.context().0.contains(*dot);
+        let Some(dot) = change.dot.filter(is_new) else { return };
+        findings.count(Promise::Bounded, 1);
+        let mut report = |what: String| {
+            let facts = found(ViolationKind::Other, node.id(), at_ns).key(key);
+            findings
+                .add(Promise::Bounded, facts, || format!("{node} wrote {key} at {} {what}", seconds(at_ns)));
+        };
+
+        let actor = first_lane(dot.actor);
+        let last = self.actors.get_or_insert_with((node, key.clone()), || None).replace(actor);
+        if let Some(last) =
+            last.filter(|last| *last != actor && (last.store, last.boot) == (actor.store, actor.boot))
+        {
+            report(format!(
+                "as the new actor {actor}, although it has kept {last} and the record since it started"
+            ));
+        }
+
+        let version = change.siblings.versions().iter().find(|version| version.dot == dot);
+        let retries = version.map_or(0, |version| version.past.attempt_entries().len());
+        // If there is a hidden version, a write inherits the causal histories of those it replaces, and only
+        // the next write prunes them.
+        let has_hidden = matches!(update, Update::Coordinate { policy: Policy::OneValue, .. })
+            && change.siblings.versions().len() > 1;
+        let retries_max = self.retries_max * if has_hidden { 2 } else { 1 };
+        if retries > retries_max {
+            report(format!("with {retries} retries in its causal history, the limit is {retries_max}"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use cartwheel_core::id::RequestId;
+    use cartwheel_core::internal::Record;
+    use cartwheel_core::replica::Write;
+    use cartwheel_core::time::WallTime;
+    use cartwheel_core::version::{Context, Expiry, Value};
+
+    use super::*;
+    use crate::oracles::test_history::{dot, key};
+
+    /// Has a node write twice. `between` modifies its record in between, and returns the boot count for the
+    /// second write.
+    fn violations(between: fn(&mut Record) -> u64) -> usize {
+        let mut oracle = GrowthOracle::default();
+        let mut findings = Findings::default();
+        let mut record = Record::default();
+        for sequence in [1, 2] {
+            let boot = if sequence == 1 { 1 } else { between(&mut record) };
+            let write = Write {
+                request: RequestId(sequence.into()),
+                context: Context::EMPTY,
+                value: Value::Tombstone.into(),
+                written_at: WallTime(0),
+                expiry: Expiry::NEVER,
+            };
+            let update = Update::Coordinate {
+                write: Arc::new(write),
+                made: None,
+                mint: Actor { boot, sequence, ..dot(1, 1).actor },
+                continuous_since: boot,
+                past_entries_max: 256,
+                owed: None,
+                policy: Policy::KeepSiblings,
+                flaw: None,
+            };
+            let (after, change) = update.apply(Some(&record)).unwrap();
+            oracle.on_update(
+                (0, NodeIndex::FIRST),
+                &key(),
+                &update,
+                (&record.siblings, &change),
+                &mut findings,
+            );
+            record = after.unwrap();
+        }
+        findings.examples(Promise::Bounded).len()
+    }
+
+    #[test]
+    fn a_new_actor_needs_a_start_or_a_new_record() {
+        assert_eq!(violations(|_| 1), 0);
+        assert_eq!(violations(|_| 2), 0);
+        let drop_record = |record: &mut Record| {
+            *record = Record::default();
+            1
+        };
+        assert_eq!(violations(drop_record), 0);
+        let forget_actor = |record: &mut Record| {
+            record.last_dot = None;
+            1
+        };
+        assert_eq!(violations(forget_actor), 1);
+    }
+}

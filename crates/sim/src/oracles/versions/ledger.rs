@@ -1,0 +1,496 @@
+//! Checks the keys of the [ledger](crate::run::ledger) by their entries: written or imported entries
+//! stay, deleted ones stay deleted, and no counter counts an entry twice.
+//!
+//! Reads can be stale, and failed writes can take effect late, so the oracle inspects the disks to tell
+//! whether two writes are concurrent.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Exemption, Skip, Violation, ViolationKind};
+use cartwheel_core::datatype::Op;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::import::Outcome;
+use cartwheel_core::internal::Update;
+use cartwheel_core::replica::WriteContent;
+use cartwheel_core::version::{Expiry, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_core::{Answer, ClientOp, Key};
+
+use crate::oracles::Findings;
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
+use crate::workload::entries::{self, DOUBLED, Entries};
+use crate::world::cluster_snapshot::ClusterSnapshot;
+use crate::world::disk::Disk;
+
+#[derive(Clone, Copy, Debug)]
+pub enum Intent {
+    Write(Entries),
+    Remove(Entries),
+    Delete,
+    Import(Entries, Outcome),
+    /// An import based on a read made while rival rings were in use, which may have missed a delete.
+    DoubtfulImport(Entries),
+    /// An import from another cluster, so no write in this one can have replaced the entry.
+    ForeignImport(Entries),
+}
+
+#[derive(Debug, Default)]
+pub struct LedgerOracle(BTreeMap<Key, Account>);
+
+#[derive(Debug, Default)]
+struct Account {
+    is_data_type: bool,
+    /// Whether the key has several owners. They make no claims, because a change log judges it.
+    is_shared: bool,
+    claims: Claims,
+    /// The claims to add if the in-flight write is acknowledged.
+    pending: Claims,
+    /// The entry that the in-flight write adds, if any.
+    written: Entries,
+    imported: Entries,
+    /// Whether a write of unknown outcome may still take effect. The fence of a reaping rules that out.
+    is_in_doubt: bool,
+    /// The entries whose writes were retried. An attempt can still reach a node after the entry was deleted
+    /// and reaped.
+    repeated: Entries,
+    /// The entries that were written with a TTL.
+    expiring: Entries,
+    is_pruned: bool,
+    /// The context of the last write.
+    seen: VersionVector,
+    /// The nodes that started a get since the in-flight write, or one of unknown outcome, was sent.
+    readers: BTreeSet<NodeId>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Claims {
+    present: Entries,
+    /// The entry that must be present even in a single-value bucket.
+    latest: Entries,
+    absent: Entries,
+}
+
+impl LedgerOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        let own = entries::keys(scenario)
+            .into_iter()
+            .map(|(key, kind)| (key, Account { is_data_type: kind.is_some(), ..Account::default() }));
+        let shared = entries::shared_keys(scenario)
+            .into_iter()
+            .map(|(key, _)| (key, Account { is_shared: true, ..Account::default() }));
+        Self(own.chain(shared).collect())
+    }
+
+    pub fn is_shared(&self, key: &Key) -> bool {
+        self.0.get(key).is_some_and(|account| account.is_shared)
+    }
+
+    /// Returns each shared key, with the merged state of all members.
+    pub fn shared_states(&self, snapshot: &ClusterSnapshot<'_>) -> BTreeMap<Key, Siblings> {
+        self.0
+            .keys()
+            .filter(|key| self.is_shared(key))
+            .map(|key| (key.clone(), held_by_members(snapshot, key)))
+            .collect()
+    }
+
+    /// Returns whether `key` belongs to the ledger. The oracles that need the ground truth skip such keys.
+    pub fn owns(&self, key: &Key) -> bool {
+        self.0.contains_key(key)
+    }
+
+    pub fn on_write(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        key: &Key,
+        read: &Answer,
+        intent: Intent,
+        op: &ClientOp,
+    ) {
+        let Some(account) = self.0.get_mut(key) else { return };
+        let seen = read.context().0;
+        let shown = entries::of(&read.siblings);
+        let mut stored = snapshot.all_copies(key).flat_map(Siblings::versions);
+        let is_current = !account.is_in_doubt && stored.all(|version| seen.contains(version.dot));
+        let claims = &mut account.claims;
+        let mut pending = Claims::default();
+        if let ClientOp::Put { .. } = op {
+            // A stale context can cover an imported entry that its read does not return.
+            claims.present &= !(shown | if seen.is_empty() { 0 } else { account.imported });
+            pending.absent = if is_current { shown } else { 0 };
+        }
+        if !account.is_in_doubt {
+            account.readers.clear();
+        }
+        let expires = match op {
+            ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => options.ttl > Some(0),
+            ClientOp::Merge { siblings, .. } => siblings.next_expiry() != Expiry::NEVER,
+            ClientOp::Get(_) => false,
+        };
+        account.written = if let Intent::Write(entry) = intent { entry } else { 0 };
+        match intent {
+            Intent::Write(entry) => pending.present = entry,
+            Intent::Remove(entry) => {
+                claims.present &= !entry;
+                // An import can give the entry a second dot, which the coordinator may lack.
+                pending.absent = if is_current { entry & !account.imported } else { 0 };
+            }
+            Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
+                claims.absent &= !exported;
+                account.imported |= exported;
+                // If a value still exists somewhere, the import may race with an in-flight delete.
+                let is_deleted = !account.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
+                let is_whole =
+                    read.siblings.is_empty() || matches!(intent, Intent::Import(_, Outcome::Undeleted));
+                pending.present = if is_deleted && is_whole { exported } else { 0 };
+            }
+            Intent::DoubtfulImport(exported) => {
+                claims.absent &= !exported;
+                account.imported |= exported;
+            }
+            Intent::ForeignImport(entry) => {
+                account.imported |= entry;
+                pending.present = entry;
+            }
+            Intent::Import(..) | Intent::Delete => {}
+        }
+        if expires {
+            account.expiring |= account.written;
+            pending.present = 0;
+            claims.present *= u64::from(!account.is_data_type);
+        }
+        let is_latest =
+            is_current && pending.present.is_power_of_two() && !matches!(intent, Intent::ForeignImport(_));
+        claims.latest = 0;
+        pending.latest = if is_latest { pending.present } else { 0 };
+        account.pending = pending;
+        account.seen = seen;
+    }
+
+    pub fn on_read(&mut self, node: NodeId, key: &Key) {
+        self.0.get_mut(key).into_iter().for_each(|account| _ = account.readers.insert(node));
+    }
+
+    /// Called when `node` has applied `update`.
+    pub fn on_update(
+        &mut self,
+        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
+        key: &Key,
+        update: &Update,
+        (before, after): (&Siblings, &Siblings),
+        findings: &mut Findings,
+    ) {
+        let Some(account) = self.0.get_mut(key) else { return };
+        if let Update::Merge { siblings, .. } = update {
+            account.on_merge(siblings);
+        }
+        let Some(write) = update.write() else { return };
+        let applied_again =
+            account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
+        if applied_again != 0 {
+            findings.exempt(Exemption::RepeatedByClient);
+            account.claims.absent &= !applied_again;
+        }
+        let WriteContent::Changed(mutation) = &write.value else { return };
+        if write.expiry != Expiry::NEVER {
+            account.on_expiring_update(entries::of(after));
+        }
+        if matches!(mutation.op, Op::Counter(_) | Op::GSet(_) | Op::Hll { .. }) {
+            account.on_grow_only_update((snapshot, node), key, entries::of(before), findings);
+        }
+    }
+
+    pub fn on_pruned(&mut self, key: &Key) {
+        if let Some(account) = self.0.get_mut(key) {
+            account.is_pruned |= !account.is_data_type;
+        }
+    }
+
+    pub fn on_unknown_outcome(&mut self, key: &Key) {
+        if let Some(account) = self.0.get_mut(key) {
+            account.is_in_doubt = true;
+            account.repeated |= account.written;
+        }
+    }
+
+    pub fn on_reaped(&mut self, key: &Key) {
+        self.0.get_mut(key).into_iter().for_each(|account| account.is_in_doubt = false);
+    }
+
+    pub fn on_acknowledged(&mut self, key: &Key) {
+        let Some(Account { claims, pending, .. }) = self.0.get_mut(key) else { return };
+        *claims = Claims {
+            present: claims.present | pending.present,
+            latest: pending.latest,
+            absent: claims.absent | pending.absent,
+        };
+    }
+
+    /// Called when a fault destroys copies of the keys that satisfy `is_hit`, or replaces them with older
+    /// ones.
+    pub fn on_copies_lost(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        is_hit: impl Fn(&Key) -> bool,
+        findings: &mut Findings,
+    ) {
+        for (key, Account { claims, pending, .. }) in self.0.iter_mut().filter(|(key, _)| is_hit(key)) {
+            let stored = merged(snapshot.readable_copies(key));
+            let merged_entries = entries::of(&stored);
+            let left = entries_that_may_remain(&stored, snapshot.copies_in_flight(key));
+            // A fault does not excuse an entry that a merge removes.
+            let copied =
+                snapshot.readable_copies(key).fold(merged_entries, |all, held| all | entries::of(held));
+            if claims.present & !copied != 0 && findings.one_value.period(key).is_none() {
+                findings.exempt(Exemption::LastCopyDestroyed);
+            }
+            *claims = Claims { present: claims.present & copied, latest: 0, absent: claims.absent & !left };
+            *pending = Claims::default();
+        }
+    }
+
+    /// Called when `node` has to keep a stale disk. Its entries reappear if their tombstones have already
+    /// been reaped.
+    pub fn on_old_data_kept(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        findings: &mut Findings,
+    ) {
+        for (key, Account { claims, .. }) in &mut self.0 {
+            let kept = entries::of(snapshot.disk(node).read(key));
+            let returning = claims.absent & kept & entries::of(&merged(snapshot.readable_copies(key)));
+            if returning != 0 {
+                findings.exempt(Exemption::OldDataKept);
+                claims.absent &= !returning;
+            }
+        }
+    }
+
+    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        for (key, Account { claims, is_pruned, .. }) in
+            self.0.iter().filter(|(_, account)| !account.is_shared)
+        {
+            let held = entries::of(&held_by_members(snapshot, key));
+            let present =
+                if findings.one_value.period(key).is_some() { claims.latest } else { claims.present };
+            let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) { 0 } else { claims.absent };
+            for (promise, cases, wrong, what) in [
+                (
+                    Promise::DurableAck,
+                    present,
+                    present & !(held | held >> 1),
+                    "is gone, although it was written or imported",
+                ),
+                (Promise::NoResurrect, absent, absent & held, "is back, although it was deleted or replaced"),
+                (Promise::OncePerRequest, 0, held & DOUBLED, "is counted twice"),
+            ] {
+                findings.count(promise, cases.count_ones() as usize);
+                if wrong != 0 {
+                    let entry = (wrong.trailing_zeros() / 2) as u8;
+                    let kind = match promise {
+                        Promise::DurableAck => ViolationKind::Lost,
+                        Promise::NoResurrect => ViolationKind::Returned,
+                        _ => ViolationKind::DoneTwice,
+                    };
+                    findings.add(promise, Violation::of(kind).key(key).entry(entry).detail(what), || {
+                        format!("at the end, entry {entry} of {key} {what}")
+                    });
+                }
+            }
+        }
+    }
+}
+
+impl Account {
+    /// If the coordinator's copy had missed a delete, the entries that it `held` survive along with a new
+    /// increment or grow-only element. However, a home with a pending hint must at least have tried to read
+    /// the key first, unless its stale disk says that there is no other member to ask.
+    fn on_grow_only_update(
+        &mut self,
+        (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
+        key: &Key,
+        held: Entries,
+        findings: &mut Findings,
+    ) {
+        let has_hint = |disk: &Disk| disk.hint_index.get(&node).is_some_and(|keys| keys.contains(key));
+        let must_read = snapshot.homes(key).contains(&node)
+            && snapshot.processes.iter().any(|process| process.exists && has_hint(&process.disk));
+        if must_read && !self.readers.contains(&node) && self.claims.absent & held != 0 {
+            if snapshot.status(node).is_none_or(|status| status.cluster().ring.members() != [node]) {
+                return;
+            }
+            findings.exempt(Exemption::OldDataKept);
+        }
+        self.claims.absent &= !held;
+    }
+
+    /// A data type expires as a whole by the TTL of its last update. If that update had an unknown outcome, it
+    /// can be applied after later ones without a TTL, and then their entries expire with it.
+    fn on_expiring_update(&mut self, covered: Entries) {
+        if self.expiring & self.repeated != 0 {
+            self.claims.present &= !covered;
+            self.pending.present &= !covered;
+        }
+    }
+
+    /// A tombstone that is no longer on any disk or in any message can still be held by a get, which then
+    /// read-repairs the key with it. It is concurrent with the last write, and may win in a single-value
+    /// bucket.
+    fn on_merge(&mut self, incoming: &Siblings) {
+        let is_unseen =
+            |version: &Version| version.value == Value::Tombstone && !self.seen.contains(version.dot);
+        if incoming.versions().iter().any(is_unseen) {
+            self.claims.latest = 0;
+            self.pending.latest = 0;
+        }
+    }
+}
+
+/// Returns the entries that the key can end up with, given that each copy `in_flight` may be lost.
+fn entries_that_may_remain<'a>(stored: &Siblings, in_flight: impl Iterator<Item = &'a Siblings>) -> Entries {
+    let with_copy = in_flight.map(|copy| entries::of(&stored.merge(copy, Policy::KeepSiblings)));
+    with_copy.fold(entries::of(stored), |all, entries| all | entries)
+}
+
+fn held_by_members(snapshot: &ClusterSnapshot<'_>, key: &Key) -> Siblings {
+    let members = snapshot.processes.iter().filter(|process| !process.is_gone());
+    merged(members.map(|process| process.disk.read(key)))
+}
+
+fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
+    states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings))
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::id::RequestId;
+    use cartwheel_core::replica::Write;
+    use cartwheel_core::time::WallTime;
+    use cartwheel_core::version::Context;
+
+    use super::*;
+    use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
+    use crate::run::{Observers, Simulator};
+    use crate::scenario::file::Scenario;
+
+    #[test]
+    fn a_deleted_entry_may_be_written_again_only_by_a_retried_request() {
+        let stays_deleted = |is_repeated| {
+            let entry = entries::entry(3);
+            let claims = Claims { absent: entry, ..Claims::default() };
+            let account = Account { claims, written: entry, ..Account::default() };
+            let mut oracle = LedgerOracle([(key(), account)].into());
+            if is_repeated {
+                oracle.on_unknown_outcome(&key());
+            }
+            let value = Value::Data(vec![3_u8].into());
+            let after = siblings(&[Version { value: value.clone(), ..version(dot(1, 1), &[], 1) }]);
+            let write = Write {
+                request: RequestId(1),
+                context: Context::EMPTY,
+                value: value.into(),
+                written_at: WallTime(1),
+                expiry: Expiry::NEVER,
+            };
+            let update = Update::Coordinate {
+                write: write.into(),
+                made: None,
+                mint: dot(1, 1).actor,
+                continuous_since: 1,
+                past_entries_max: 10,
+                owed: None,
+                policy: Policy::KeepSiblings,
+                flaw: None,
+            };
+            let history = TestHistory::new(3);
+            let place = (&history.snapshot(0), NodeId(1));
+            oracle.on_update(place, &key(), &update, (&siblings(&[]), &after), &mut Findings::default());
+            oracle.0[&key()].claims.absent == entry
+        };
+        assert!(stays_deleted(false));
+        assert!(!stays_deleted(true));
+    }
+
+    #[test]
+    fn only_a_tombstone_that_the_last_write_has_not_seen_may_replace_it() {
+        let must_stay = |value: Value, counter| {
+            let mut account =
+                Account { claims: Claims { latest: 1, ..Claims::default() }, ..Account::default() };
+            account.seen.insert(dot(1, 1));
+            account.on_merge(&siblings(&[Version { value, ..version(dot(1, counter), &[], 1) }]));
+            account.claims.latest == 1
+        };
+        assert!(!must_stay(Value::Tombstone, 2));
+        assert!(must_stay(Value::Tombstone, 1));
+        assert!(must_stay(Value::Data("old".into()), 2));
+    }
+
+    #[test]
+    fn only_a_late_update_with_a_ttl_may_make_permanent_entries_expire() {
+        let first = entries::entry(1);
+        let second = entries::entry(2);
+        let must_stay = |expiring, repeated, covered| {
+            let claims = Claims { present: second, ..Claims::default() };
+            let mut account = Account { claims, expiring, repeated, ..Account::default() };
+            account.on_expiring_update(covered);
+            account.claims.present == second
+        };
+        assert!(!must_stay(first, first, first | second));
+        assert!(must_stay(first, first, first), "the update did not see the entry");
+        assert!(must_stay(first, 0, first | second), "the update was acknowledged in time");
+        assert!(must_stay(0, first, first | second), "the client asked for no TTL");
+    }
+
+    #[test]
+    fn a_home_with_a_hint_may_skip_its_read_only_if_it_knows_no_other_member() {
+        let stays_deleted = |nodes: u8| {
+            let text = format!(
+                "name = 'ledger'\nabout = ''\nduration = '100ms'\nsettle = '60s'
+                cluster = {{ nodes = {nodes}, n = {nodes}, r = 1, w = 1 }}
+                workload.registers = {{ keys = 1, clients = 1, rate = 100 }}"
+            );
+            let scenario = Scenario::parse("ledger", &text).unwrap();
+            let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+            simulator.run();
+            let holder = simulator.nodes.iter_mut().last().unwrap();
+            holder.disk.hint_index.entry(NodeId(1)).or_default().insert(key());
+            let mut account =
+                Account { claims: Claims { absent: 1, ..Claims::default() }, ..Account::default() };
+            simulator.inform(|_, snapshot| {
+                account.on_grow_only_update((snapshot, NodeId(1)), &key(), 1, &mut Findings::default());
+            });
+            account.claims.absent == 1
+        };
+        assert!(!stays_deleted(1));
+        assert!(stays_deleted(2));
+    }
+
+    #[test]
+    fn after_a_loss_only_a_stored_tombstone_keeps_an_entry_deleted() {
+        let value = Value::Data(vec![3_u8].into());
+        let old = siblings(&[Version { value, ..version(dot(1, 1), &[], 1) }]);
+        let deleted = siblings(&[Version { value: Value::Tombstone, ..version(dot(1, 2), &[dot(1, 1)], 2) }]);
+        assert_eq!(entries_that_may_remain(&old, [&deleted].into_iter()), entries::entry(3));
+        assert_eq!(entries_that_may_remain(&deleted, [&old].into_iter()), 0);
+    }
+
+    #[test]
+    fn entries_that_vanish_without_a_fault_are_found() {
+        let text = "name = 'ledger'\nabout = ''\nduration = '2s'\nsettle = '60s'\ncluster.nodes = 3
+            [workload]\nledger_every = '100ms'\nregisters = { keys = 1, clients = 1, rate = 1 }";
+        let scenario = Scenario::parse("ledger", text).unwrap();
+        for is_wiped in [false, true] {
+            let mut simulator = Simulator::new(&scenario, 1, Observers::default());
+            simulator.run();
+            simulator
+                .nodes
+                .iter_mut()
+                .filter(|_| is_wiped)
+                .for_each(|process| process.disk = process.new_disk());
+            let mut findings = Findings::default();
+            simulator.inform(|oracle, snapshot| oracle.ledger.finish(snapshot, &mut findings));
+            assert_eq!(findings.examples(Promise::DurableAck).is_empty(), !is_wiped);
+        }
+    }
+}

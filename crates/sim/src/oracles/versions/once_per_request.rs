@@ -1,0 +1,318 @@
+//! The `OncePerRequest` invariant: a request that its client sent once gets at most one dot.
+//!
+//! - A node coordinates a request only if the client sent it there, or if a node that the client contacted
+//!   forwarded it without coordinating it.
+//! - Even if the client retries, a node issues at most one dot for the request between two restarts, and none
+//!   if its record already has the version. The core can guarantee this only while the record remembers the
+//!   request: not if a fault removed the key, a fallback handed off its copy, or a causal history was pruned.
+//!   A [renewal](is_renewal) gets a dot too.
+//!
+//! A client may retry at a node that is unaware of the first attempt. The oracle counts such requests. If the
+//! client numbered its attempts, no state may hold an earlier attempt after it has seen a later one.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{Skip, ViolationKind};
+use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::internal::{PUTS_MIN, RETRIES_MIN};
+use cartwheel_core::version::{Dot, Siblings};
+
+use super::dots::IssuedDot;
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
+use crate::util::lookup::Lookup;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+
+#[derive(Debug, Default)]
+pub struct OncePerRequestOracle {
+    /// The limits, if the scenario lowered them.
+    puts_max: Option<u32>,
+    retries_max: Option<u32>,
+    dots: Lookup<RequestId, Vec<DotRecord>>,
+    starts: BTreeMap<NodeIndex, u64>,
+    /// The number of puts that each node has applied since it started.
+    puts: BTreeMap<NodeId, u64>,
+    /// The requests with several dots, each with whether its client retried it.
+    applied_twice: BTreeMap<RequestId, bool>,
+    /// The number of such requests that the oracle has forgotten.
+    applied_twice_earlier: u64,
+    /// The dot and attempt number of each numbered retry that got a dot.
+    numbered: Lookup<RequestId, Vec<(Dot, u64)>>,
+    by_clients: Lookup<(RequestId, NodeId), ()>,
+    /// The nodes that may coordinate each request, with how often clients or other nodes asked them to.
+    times_asked: Lookup<(RequestId, NodeId), u64>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct DotRecord {
+    at_ns: u64,
+    node: NodeIndex,
+    start: u64,
+    count: u64,
+    dot: Dot,
+}
+
+/// Returns whether a record with the version of attempt number `held` needs another for `attempt`. Only that
+/// can supersede the attempts in between.
+pub fn is_renewal(held: u64, attempt: u64) -> bool {
+    held + 1 < attempt
+}
+
+impl OncePerRequestOracle {
+    pub fn new(scenario: &Scenario) -> Self {
+        let keys = &scenario.further.cluster;
+        Self {
+            puts_max: keys.puts_remembered_max,
+            retries_max: keys.retries_remembered_max,
+            ..Self::default()
+        }
+    }
+
+    /// Counts a put, since each one that `node` applies can evict an older one from its memory.
+    pub fn on_put_applied(&mut self, node: NodeId) {
+        *self.puts.entry(node).or_default() += 1;
+    }
+
+    /// After a restart, `node` does not remember earlier requests.
+    pub fn on_start(&mut self, node: NodeIndex) {
+        *self.starts.entry(node).or_default() += 1;
+        self.puts.remove(&node.id());
+    }
+
+    pub fn on_client_request(&mut self, node: NodeId, request: RequestId) {
+        self.by_clients.insert((request, node), ());
+        *self.times_asked.get_or_insert_with((request, node), || 0) += 1;
+    }
+
+    /// Called when `node` asks `to` to coordinate the request. If `node` received it several times, it may
+    /// also coordinate one attempt itself.
+    pub fn on_forward(&mut self, node: NodeId, to: NodeId, request: RequestId) {
+        let has_coordinated = |made: &Vec<DotRecord>| made.iter().any(|made| made.node.id() == node);
+        let asked = self.times_asked.get(&(request, node)).copied().unwrap_or(0);
+        let may_ask = asked > 1 || !self.dots.get(&request).is_some_and(has_coordinated);
+        if may_ask && self.by_clients.get(&(request, node)).is_some() {
+            *self.times_asked.get_or_insert_with((request, to), || 0) += 1;
+        }
+    }
+
+    /// Checks a newly issued dot. `held` is the dot that the record already contained for the same request.
+    /// `is_forgotten` returns whether the record may have lost what it contained at the given time.
+    pub fn on_dot_issued(
+        &mut self,
+        issued: IssuedDot<'_>,
+        (held, is_repeated): (Option<Dot>, bool),
+        is_forgotten: impl Fn(u64) -> bool,
+        findings: &mut Findings,
+    ) {
+        let IssuedDot { at_ns, node, key, dot, request } = issued;
+        findings.count(Promise::OncePerRequest, 1);
+        let start = self.starts.get(&node).copied().unwrap_or(0);
+        let count = self.puts.get(&node.id()).copied().unwrap_or(0);
+        // Puts that started earlier, or were restarted, also use up slots. That matters when the limit is
+        // small.
+        let is_remembered = |made: &DotRecord| match self.puts_max {
+            Some(max) => 2 * count <= max.into(),
+            None => count - made.count <= PUTS_MIN as u64,
+        };
+        let now = DotRecord { at_ns, node, start, count, dot };
+        let made = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
+        let earlier = made.iter().find(|made| {
+            (made.node, made.start) == (now.node, now.start)
+                && !findings.skip_if(!is_remembered(made) || is_forgotten(made.at_ns), Skip::Retried)
+        });
+        let facts = |kind| found(kind, node.id(), at_ns).key(key);
+        if let Some(&DotRecord { at_ns: before, dot: first, .. }) = earlier {
+            findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
+                let at = seconds(at_ns);
+let before = seconds(before);
+                format!(
+                    "{node} issued {dot} for {key} at {at}, although it had issued {first} for the same request \
+                     at {before}"
+                )
+            });
+        } else if let Some(held) = held {
+            findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
+                let at = seconds(at_ns);
+                format!("{node} issued {dot} for {key} at {at}, although it held {held} of the same request")
+            });
+        } else if self.times_asked.get(&(request, node.id())).is_none() {
+            let kind = if made.is_empty() { ViolationKind::UnknownRequest } else { ViolationKind::DoneTwice };
+            findings.add(Promise::OncePerRequest, facts(kind), || {
+                let who = made.first().map_or_else(
+                    || {
+                        "no client had sent a request with this id to it, or to a node that forwarded it"
+                            .to_string()
+                    },
+                    |made| format!("{} had issued {} for the same request itself", made.node, made.dot),
+                );
+                format!("{node} issued {dot} for {key} at {}, although {who}", seconds(at_ns))
+            });
+        } else if let Some(DotRecord { node: other, dot: first, .. }) = made.first().filter(|_| !is_repeated)
+        {
+            findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
+                let at = seconds(at_ns);
+                format!("{node} issued {dot} for {key} at {at}, and {other} issued {first}, although the client had sent the request once")
+            });
+        }
+        if !made.is_empty() {
+            self.applied_twice.insert(request, is_repeated);
+        }
+        made.push(now);
+    }
+
+    pub fn on_numbered_attempt(&mut self, request: RequestId, dot: Dot, number: u64) {
+        self.numbered.get_or_insert_with(request, Vec::new).push((dot, number));
+    }
+
+    /// Returns a version in `state`, and a later attempt of the same request that `state` has seen. A causal
+    /// history with many attempt entries may have forgotten the attempt.
+    pub fn find_earlier_attempt(&self, state: &Siblings) -> Option<(Dot, Dot)> {
+        let remembers = |dot: Dot| {
+            state.versions().iter().any(|version| {
+                version.dot == dot
+                    || (version.past.contains(dot)
+                        && version.past.attempt_entries().len()
+                            < self.retries_max.map_or(RETRIES_MIN, |max| max as usize))
+            })
+        };
+        state
+            .versions()
+            .iter()
+            .filter(|version| state.versions().len() > 1 && !version.has_expired())
+            .find_map(|version| {
+                let attempts = self.numbered.get(&version.request)?;
+                let own =
+                    attempts.iter().find(|(dot, _)| *dot == version.dot).map_or(0, |(_, number)| *number);
+                let (later, _) = attempts.iter().find(|(dot, number)| *number > own && remembers(*dot))?;
+                Some((version.dot, *later))
+            })
+    }
+
+    /// Returns whether `request` was applied twice because its client retried it.
+    pub fn is_excused(&self, request: RequestId) -> bool {
+        self.applied_twice.get(&request) == Some(&true)
+    }
+
+    pub fn applied_twice_count(&self) -> u64 {
+        self.applied_twice.len() as u64 + self.applied_twice_earlier
+    }
+
+    /// `may_be_held` returns whether a disk may still hold a version of a request.
+    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool, may_be_held: impl Fn(RequestId) -> bool) {
+        self.dots.retain(|request, _| !is_old(*request));
+        self.numbered.retain(|request, _| !is_old(*request) || may_be_held(*request));
+        self.by_clients.retain(|(request, _), ()| !is_old(*request));
+        self.times_asked.retain(|(request, _), _| !is_old(*request));
+        let forgotten =
+            self.applied_twice.extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
+        self.applied_twice_earlier += forgotten.count() as u64;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::version::Policy;
+
+    use super::*;
+    use crate::oracles::test_history::{dot, key};
+
+    fn issue(
+        oracle: &mut OncePerRequestOracle,
+        findings: &mut Findings,
+        number: u32,
+        counter: u64,
+        held: Option<Dot>,
+    ) {
+        let node = NodeIndex::from_number(number);
+        let dot = dot(number.into(), counter);
+        let issued = IssuedDot { at_ns: counter * 1_000_000, node, key: &key(), dot, request: RequestId(9) };
+        oracle.on_client_request(node.id(), issued.request);
+        oracle.on_dot_issued(issued, (held, true), |_| false, findings);
+    }
+
+    #[test]
+    fn a_node_may_not_forward_a_request_that_it_coordinates_itself() {
+        let mut oracle = OncePerRequestOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
+        let request = RequestId(9);
+        let names = [1, 2, 3, 4].map(NodeId);
+        let made = |oracle: &mut OncePerRequestOracle, findings: &mut Findings, number: u32| {
+            let node = NodeIndex::from_number(number);
+            let at_ns = u64::from(number) * 1_000_000;
+            let dot = dot(number.into(), 1);
+            oracle.on_dot_issued(
+                IssuedDot { at_ns, node, key: &key(), dot, request },
+                (None, true),
+                |_| false,
+                findings,
+            );
+        };
+        oracle.on_client_request(names[0], request);
+        oracle.on_forward(names[0], names[1], request);
+        made(&mut oracle, &mut findings, 2);
+        made(&mut oracle, &mut findings, 1);
+        assert_eq!(findings.examples(Promise::OncePerRequest), [] as [&str; 0]);
+        oracle.on_forward(names[0], names[2], request);
+        made(&mut oracle, &mut findings, 3);
+        let third = "n3 issued n3.1.1:1 for b/k at 0.003 s, although n2 had issued n2.1.1:1 for the same request itself";
+        assert_eq!(findings.examples(Promise::OncePerRequest), [third]);
+    }
+
+    #[test]
+    fn the_next_attempt_and_an_unnumbered_one_may_not_renew_a_version() {
+        let cases = [(0, 0), (0, 1), (1, 2), (2, 0), (0, 2)];
+        assert_eq!(
+            cases.map(|(held, attempt)| is_renewal(held, attempt)),
+            [false, false, false, false, true]
+        );
+    }
+
+    #[test]
+    fn a_small_memory_excuses_a_second_dot_only_when_it_may_be_full() {
+        let violations = |puts| {
+            let mut oracle = OncePerRequestOracle { puts_max: Some(8), ..OncePerRequestOracle::default() };
+            let mut findings = Findings::new(Policy::KeepSiblings);
+            issue(&mut oracle, &mut findings, 1, 1, None);
+            for _ in 0..puts {
+                oracle.on_put_applied(NodeId(1));
+            }
+            issue(&mut oracle, &mut findings, 1, 2, None);
+            findings.examples(Promise::OncePerRequest).len()
+        };
+        assert_eq!([violations(4), violations(5)], [1, 0]);
+    }
+
+    #[test]
+    fn a_second_dot_is_reported_only_if_the_same_coordinator_issued_both() {
+        let mut oracle = OncePerRequestOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
+        issue(&mut oracle, &mut findings, 1, 1, None);
+        assert_eq!(oracle.applied_twice_count(), 0);
+        issue(&mut oracle, &mut findings, 2, 1, None);
+        oracle.on_start(NodeIndex::FIRST);
+        issue(&mut oracle, &mut findings, 1, 2, None);
+        assert_eq!(findings.examples(Promise::OncePerRequest), [] as [&str; 0]);
+        assert_eq!(oracle.applied_twice_count(), 1);
+        issue(&mut oracle, &mut findings, 1, 3, None);
+        assert_eq!(
+            findings.examples(Promise::OncePerRequest),
+            [
+                "n1 issued n1.1.1:3 for b/k at 0.003 s, although it had issued n1.1.1:2 for the same request at 0.002 s"
+            ]
+        );
+    }
+
+    #[test]
+    fn a_coordinator_that_already_holds_the_version_may_not_issue_another_dot() {
+        let mut oracle = OncePerRequestOracle::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
+        issue(&mut oracle, &mut findings, 1, 1, Some(dot(2, 7)));
+        assert_eq!(
+            findings.examples(Promise::OncePerRequest),
+            ["n1 issued n1.1.1:1 for b/k at 0.001 s, although it held n2.1.1:7 of the same request"]
+        );
+    }
+}

@@ -1,0 +1,186 @@
+//! The `NoResurrect` invariant during a run: once all nodes have reaped a tombstone, the versions it
+//! superseded must not reappear.
+//!
+//! Until then, a copy of the tombstone suppresses those versions. Afterwards, no node knows what the delete's
+//! client had seen, so gets need not return that. Even a stale disk must not bring anything back, because its
+//! node detects that it is stale. A version may reappear only if a causal history was pruned, or if a request
+//! was executed twice.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{Skip, ViolationKind, WriteId};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Siblings;
+
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::words::seconds;
+use crate::workload::{Truth, WriteSet};
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Debug, Default)]
+pub struct ReapedTombstones {
+    keys: BTreeMap<Key, KeyTombstones>,
+}
+
+#[derive(Debug, Default)]
+struct KeyTombstones {
+    /// The tombstones that any node has reaped, and what their clients had seen. Gets need not return these
+    /// writes.
+    optional_writes: WriteSet,
+    /// The tombstones that at least one node has reaped, but perhaps not all.
+    partly_reaped: Vec<Siblings>,
+    /// The writes superseded by tombstones that all nodes have reaped. They must not reappear.
+    superseded: WriteSet,
+    last_reaped: Option<WriteId>,
+}
+
+impl ReapedTombstones {
+    pub fn on_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, tombstone: &Siblings) {
+        let known = self.keys.entry(key.clone()).or_default();
+        known.optional_writes.join(&snapshot.truth.known_in(tombstone));
+        known.last_reaped = known.last_reaped.max(snapshot.truth.of_siblings(tombstone).max());
+        if !known.partly_reaped.contains(tombstone) {
+            known.partly_reaped.push(tombstone.clone());
+        }
+    }
+
+    /// Called when a write replaces tombstones that its client had not read. For gets, they count as reaped.
+    pub fn on_replaced_unread(&mut self, key: &Key, known_to_them: &WriteSet) {
+        self.keys.entry(key.clone()).or_default().optional_writes.join(known_to_them);
+    }
+
+    pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        if let Some(known) = self.keys.get_mut(key) {
+            known.optional_writes.forget_before(floor);
+            known.superseded.forget_before(floor);
+        }
+    }
+
+    /// Called when all nodes are restored from snapshots, which may predate the deletes.
+    pub fn on_rollback(&mut self) {
+        for known in self.keys.values_mut() {
+            (known.partly_reaped, known.superseded) = Default::default();
+        }
+    }
+
+    /// Returns the writes that a get of `key` accounts for by returning `state`: those that `state` has seen,
+    /// and those that gets need not return any more.
+    pub fn shown_by(&self, truth: &Truth, key: &Key, state: &Siblings) -> WriteSet {
+        let mut shown = truth.known_in(state);
+        if let Some(known) = self.keys.get(key) {
+            shown.join(&known.optional_writes);
+        }
+        shown
+    }
+
+    /// Returns whether gets need not return `write` any more.
+    pub fn is_optional(&self, truth: &Truth, key: &Key, write: WriteId) -> bool {
+        self.keys.get(key).is_some_and(|known| truth.is_among(write, &known.optional_writes))
+    }
+
+    pub fn has_reaped_after(&self, key: &Key, write: WriteId) -> bool {
+        self.keys.get(key).is_some_and(|known| known.last_reaped > Some(write))
+    }
+
+    pub fn are_optional(&self, truth: &Truth, key: &Key, state: &Siblings) -> bool {
+        truth.of_siblings(state).all(|write| self.is_optional(truth, key, write))
+    }
+
+    /// Checks an update to `node`'s disk, which receives `incoming` and then holds `after`.
+    pub fn on_merge(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        key: &Key,
+        (incoming, after): (&Siblings, &Siblings),
+        may_return: impl Fn(WriteId) -> bool,
+        findings: &mut Findings,
+    ) {
+        let Some(known) = self.keys.get_mut(key) else { return };
+        if !known.partly_reaped.is_empty() {
+            let disks: Vec<Siblings> = snapshot.copies(key).map(|(_, held)| held.clone()).collect();
+            known.update_reaped(snapshot, &disks);
+        }
+        let truth = snapshot.truth;
+        let mut writes = truth.of_siblings(incoming).chain(truth.of_siblings(after));
+        let returned = writes.find(|write| {
+            truth.is_among(*write, &known.superseded)
+                && !findings.skip_if(may_return(*write), Skip::MayReturn)
+        });
+        if let Some(write) = returned {
+            let facts = found(ViolationKind::Returned, node, snapshot.at_ns).key(key).write(write);
+            findings.add(Promise::NoResurrect, facts, || {
+                format!(
+                    "{write} of {key} reached {node} at {}: it had been deleted, and all nodes had reaped the tombstone",
+                    seconds(snapshot.at_ns)
+                )
+            });
+        }
+    }
+}
+
+impl KeyTombstones {
+    /// Finds the tombstones that all nodes have reaped, meaning that no disk holds them or a version that has
+    /// seen them.
+    fn update_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, disks: &[Siblings]) {
+        let truth = snapshot.truth;
+        let held = truth.known_to(disks.iter().flat_map(|held| truth.of_siblings(held)));
+        let is_gone =
+            |state: &mut Siblings| !truth.of_siblings(state).any(|write| truth.is_among(write, &held));
+        for tombstone in self.partly_reaped.extract_if(.., is_gone) {
+            self.superseded.join(&snapshot.superseded_by(&tombstone));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::version::Policy;
+
+    use super::*;
+    use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
+
+    /// Returns the findings if `incoming` reaches a disk after the second write, a tombstone that superseded
+    /// the first, was reaped. The other disks hold `left`.
+    fn check_merge(incoming: u128, left: &[u128]) -> Vec<String> {
+        let mut history = TestHistory::new(3);
+        let first = history.write(&[]);
+        history.write(&[first]);
+        let state = |request: u128| siblings(&[version(dot(1, request as u64), &[], request)]);
+        let snapshot = history.snapshot(2_000_000);
+        let mut oracle = ReapedTombstones::default();
+        let mut findings = Findings::new(Policy::KeepSiblings);
+        oracle.on_reaped(&snapshot, &key(), &state(2));
+        let left: Vec<Siblings> = left.iter().map(|request| state(*request)).collect();
+        oracle.keys.get_mut(&key()).unwrap().update_reaped(&snapshot, &left);
+        let states = (&state(incoming), &state(incoming));
+        oracle.on_merge(&snapshot, NodeId(3), &key(), states, |_| false, &mut findings);
+        findings.examples(Promise::NoResurrect).to_vec()
+    }
+
+    #[test]
+    fn a_version_may_not_return_after_all_nodes_have_reaped_its_tombstone() {
+        assert_eq!(
+            check_merge(1, &[]),
+            ["w1 of b/k reached n3 at 0.002 s: it had been deleted, and all nodes had reaped the tombstone"]
+        );
+        assert_eq!(check_merge(2, &[]), [] as [&str; 0], "the tombstone itself may, and is reaped again");
+    }
+
+    #[test]
+    fn only_a_reaped_tombstone_and_what_it_had_superseded_are_optional() {
+        let mut history = TestHistory::new(3);
+        let first = history.write(&[]);
+        history.write(&[first]);
+        history.write(&[]);
+        let state = |request: u128| siblings(&[version(dot(1, request as u64), &[], request)]);
+        let snapshot = history.snapshot(2_000_000);
+        let mut oracle = ReapedTombstones::default();
+        oracle.on_reaped(&snapshot, &key(), &state(2));
+        let optional = [1, 2, 3].map(|request| oracle.are_optional(snapshot.truth, &key(), &state(request)));
+        assert_eq!(optional, [true, true, false]);
+    }
+}

@@ -1,0 +1,190 @@
+//! The `SiblingBound` invariant during a run: of two siblings on one disk, neither was written by a client
+//! that had seen the other. A key therefore never has more siblings than concurrent writes.
+//!
+//! A write is exempt if its own dot was pruned from a causal history, or if it was retried and applied twice.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Skip, ViolationKind, WriteId};
+use cartwheel_core::Key;
+use cartwheel_core::internal::{Change, first_lane};
+use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector};
+
+use super::contexts::ContextOracle;
+use crate::oracles::Findings;
+use crate::oracles::findings::found;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::workload::Truth;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+
+#[derive(Debug, Default)]
+pub struct SiblingOracle {
+    /// The writes whose dots a coordinator legitimately pruned from a causal history.
+    forgotten: BTreeSet<WriteId>,
+    /// The highest pruned counter of each actor.
+    pruned_through: BTreeMap<(Key, Actor), u64>,
+    /// The deleted writes that a node kept on a stale disk, because the other nodes were missing data too.
+    pub revived: BTreeSet<WriteId>,
+}
+
+/// Returns the dots that a coordinator legitimately pruned from the causal history of a write with `context`.
+///
+/// It must not prune a store's newest actor, an actor with a version in the record, or any actor while it
+/// keeps an older one that has no version in the record.
+pub fn pruned_dots(
+    context: &VersionVector,
+    entries_max: usize,
+    before: &Siblings,
+    change: &Change,
+) -> Vec<Dot> {
+    let version = change.siblings.versions().iter().find(|version| Some(version.dot) == change.dot);
+    let Some(past) = version
+        .map(|version| &version.past)
+        .filter(|past| past.entries().len() - past.attempt_entries().len() >= entries_max)
+    else {
+        return Vec::new();
+    };
+    let is_parent = |actor| before.versions().iter().any(|version| version.dot.actor == actor);
+    let keeps_older = |pruned: Actor| {
+        let of_store = past.entries().iter().filter(|kept| kept.actor.store == pruned.store);
+        of_store.map(|kept| kept.actor).any(|kept| first_lane(kept) < first_lane(pruned) && !is_parent(kept))
+    };
+    // In a single-value bucket, a write also replaces versions that are not in its context.
+    let replaced = before.versions().iter().filter(|version| past.contains(version.dot));
+    let known = context.entries().iter().chain(replaced.flat_map(|version| version.past.entries()));
+    let keeps_newer = |pruned: Actor| {
+        past.entries()
+            .iter()
+            .any(|kept| kept.actor.store == pruned.store && first_lane(kept.actor) > first_lane(pruned))
+    };
+    let is_pruned = |dot: &&Dot| {
+        !past.contains(**dot) && !is_parent(dot.actor) && keeps_newer(dot.actor) && !keeps_older(dot.actor)
+    };
+    known.filter(is_pruned).copied().collect()
+}
+
+impl SiblingOracle {
+    /// Called when a coordinator applies a write with `context`. Its causal history is limited to
+    /// `entries_max` entries.
+    pub fn on_coordinated(
+        &mut self,
+        contexts: &ContextOracle,
+        key: &Key,
+        context: &VersionVector,
+        entries_max: usize,
+        before: &Siblings,
+        change: &Change,
+    ) {
+        for last in pruned_dots(context, entries_max, before, change) {
+            let through = self.pruned_through.entry((key.clone(), last.actor)).or_default();
+            self.forgotten.extend(contexts.writes_between(key, *through, last));
+            *through = last.counter.max(*through);
+        }
+    }
+
+    pub fn forgotten(&self) -> &BTreeSet<WriteId> {
+        &self.forgotten
+    }
+
+    pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
+        self.forgotten.retain(&keep);
+        self.revived.retain(keep);
+    }
+
+    pub fn may_return(&self, write: WriteId) -> bool {
+        self.forgotten.contains(&write) || self.revived.contains(&write)
+    }
+
+    pub fn on_update(
+        &self,
+        (snapshot, node): (&ClusterSnapshot<'_>, NodeIndex),
+        key: &Key,
+        (before, after): (&Siblings, &Siblings),
+        is_applied_twice: impl Fn(&Version) -> bool,
+        findings: &mut Findings,
+    ) {
+        if after.versions().len() < 2 {
+            return;
+        }
+        let is_new = |version: &&Version| !before.versions().iter().any(|held| held.dot == version.dot);
+        for new in after.versions().iter().filter(is_new) {
+            for other in after.versions().iter().filter(|other| other.dot != new.dot) {
+                for (old, newer) in [(new, other), (other, new)] {
+                    let Some((old_id, newer_id)) = Self::find_false_pair(snapshot.truth, old, newer) else {
+                        continue;
+                    };
+                    if findings.skip_if(is_applied_twice(old) || self.may_return(old_id), Skip::MayReturn) {
+                        continue;
+                    }
+                    let facts = found(ViolationKind::KeptBeside, node.id(), snapshot.at_ns)
+                        .key(key)
+                        .write(old_id)
+                        .successor(newer_id);
+                    findings.add(Promise::SiblingBound, facts, || {
+                        let at = seconds(snapshot.at_ns);
+let old = old.dot;
+let newer = newer.dot;
+                        format!(
+                            "{node} holds {old_id} ({old}) of {key} beside {newer_id} ({newer}) since {at}, although \
+                             the client that wrote {newer_id} had read {old_id}"
+                        )
+                    });
+                }
+            }
+        }
+    }
+
+    fn find_false_pair(truth: &Truth, old: &Version, newer: &Version) -> Option<(WriteId, WriteId)> {
+        let pair = (truth.of_version(old)?, truth.of_version(newer)?);
+        truth.has_seen(pair.1, pair.0).then_some(pair)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::version::Policy;
+
+    use super::*;
+    use crate::oracles::test_history::{TestHistory, dot, key, siblings, version};
+
+    fn check_siblings(pruned: bool, twice: bool) -> Vec<String> {
+        let mut history = TestHistory::new(3);
+        let first = history.write(&[]);
+        history.write(&[first]);
+        let mut oracle = SiblingOracle::default();
+        if pruned {
+            oracle.forgotten.insert(first);
+        }
+        let before = siblings(&[version(dot(1, 1), &[], 1)]);
+        let after = siblings(&[version(dot(1, 1), &[], 1), version(dot(2, 1), &[], 2)]);
+        let mut findings = Findings::new(Policy::KeepSiblings);
+        let snapshot = history.snapshot(7_000_000);
+        oracle.on_update(
+            (&snapshot, NodeIndex::from_number(2)),
+            &key(),
+            (&before, &after),
+            |_| twice,
+            &mut findings,
+        );
+        findings.examples(Promise::SiblingBound).to_vec()
+    }
+
+    #[test]
+    fn a_sibling_whose_client_had_seen_the_other_is_reported() {
+        assert_eq!(
+            check_siblings(false, false),
+            [
+                "n2 holds w1 (n1.1.1:1) of b/k beside w2 (n2.1.1:1) since 0.007 s, although the client that wrote \
+              w2 had read w1"
+            ]
+        );
+    }
+
+    #[test]
+    fn pruned_histories_and_retried_requests_are_not_reported() {
+        assert_eq!(check_siblings(true, false), [] as [&str; 0]);
+        assert_eq!(check_siblings(false, true), [] as [&str; 0]);
+    }
+}

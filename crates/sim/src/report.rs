@@ -1,0 +1,384 @@
+//! The report of a simulated run, and its comparison with the scenario's expectations.
+
+pub(crate) mod failure;
+mod measurements;
+pub(crate) mod operations;
+mod origin;
+mod pairs;
+mod requests;
+pub(crate) mod states;
+pub(crate) mod symptom;
+pub(crate) mod timeline;
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::{DivergedKey, Verdict};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use self::timeline::TimelineEntry;
+use crate::scenario::counter;
+use crate::scenario::file::Scenario;
+use crate::util::words::{join, plural};
+pub use cartwheel_check::{
+    Exemption, Guarantee, Judge, Judgement, Ruling, Service, Violation, ViolationKind,
+};
+
+pub use self::measurements::{Measurements, NodeLoad, Traffic};
+pub(crate) use self::pairs::Feature;
+#[doc(hidden)]
+pub use self::pairs::FeaturePairs;
+pub use self::requests::{Failures, Quantiles, Requests};
+
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::compat::former_names::Broken;
+#[doc(hidden)]
+pub use crate::compat::page;
+pub use crate::scenario::counter::released::Counter;
+pub use crate::scenario::promise::released::Promise;
+
+/// The violations of one invariant.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Violations {
+    /// The total number of violations.
+    pub count: u64,
+    /// One sentence for each of the first [`Violations::EXAMPLES_MAX`] violations.
+    pub examples: Vec<String>,
+}
+
+impl Violations {
+    /// The maximum number of examples. Additional violations are only counted.
+    pub const EXAMPLES_MAX: usize = 20;
+
+    pub(crate) fn add(&mut self, sentence: String) {
+        self.count += 1;
+        self.examples.extend((self.examples.len() < Self::EXAMPLES_MAX).then_some(sentence));
+    }
+
+    /// Converts the violations to a verdict. `why` is the reason it gives if there were no cases to check.
+    pub(crate) fn ruling(self, cases: u64, why: &str) -> Ruling {
+        match (self.count, cases) {
+            (0, 0) => Ruling::NotChecked { why: why.into() },
+            (0, _) => Ruling::Held { cases },
+            (violations, _) => {
+                Ruling::Broken { cases: cases.max(violations), violations, examples: self.examples }
+            }
+        }
+    }
+}
+
+/// One of the scenario's expectations, compared with the result of the run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Expectation {
+    /// The quantity with its actual value and its limit, such as `stale reads: 3, at most 0`.
+    pub what: String,
+    /// Whether the run met the expectation.
+    pub holds: bool,
+}
+
+impl Expectation {
+    /// Returns the name of the quantity, such as `stale reads`.
+    pub(crate) fn name(&self) -> &str {
+        self.what.split_once(": ").map_or(&self.what, |(name, _)| name)
+    }
+
+    /// Returns whether this only requires a checker or an oracle to find nothing, and so duplicates that
+    /// check's verdict.
+    pub(crate) fn restates_a_check(&self) -> bool {
+        self.what.ends_with(", at most 0") && self.name() != STALE_READS
+    }
+}
+
+/// The result of a run. `--json` prints all of it.
+///
+/// ```
+/// # let scenario = cartwheel_sim::ScenarioFile::parse("calm.toml", r#"
+/// #     name = "calm"
+/// #     about = "Nothing fails."
+/// #     duration = "1s"
+/// #     settle = "30s"
+/// #     cluster = { nodes = 3 }
+/// #     workload.cart = { clients = 2, carts = 2, think = { fixed = { value = "50ms" } } }
+/// # "#).unwrap();
+/// let report = scenario.run(1);
+/// assert!(report.expectations_hold, "{report}");
+/// for (guarantee, ruling) in report.judgement.rulings() {
+///     // A verdict with no cases has checked nothing.
+///     println!("{guarantee}: {} violations in {} cases", ruling.violations(), ruling.cases());
+/// }
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Report {
+    /// The verdicts of the checkers, which test guarantees against the clients' history, and the exemptions
+    /// that checkers and oracles applied. In JSON, these are the fields `guarantees`, `service` and
+    /// `exemptions`.
+    #[serde(flatten)]
+    pub judgement: Judgement,
+    /// The verdict of each oracle, by name. An oracle checks an invariant and can see inside the nodes.
+    #[serde(default)]
+    pub oracles: BTreeMap<String, Ruling>,
+    /// The build that produced the report.
+    #[serde(default)]
+    pub build: String,
+    /// One sentence for each fault in the scenario that was never injected.
+    #[serde(default)]
+    pub missed_faults: Vec<String>,
+    /// The name of the scenario.
+    pub scenario: String,
+    /// The seed of the run.
+    pub seed: u64,
+    /// The name of the planted bug (a bug that only tests enable), if the run had one.
+    pub flaw: Option<String>,
+    /// `green` if the run found no problem, otherwise `red`.
+    pub verdict: String,
+    /// A hash of everything that happened. Two runs are identical if their digests are.
+    pub trace_digest: String,
+    /// The length of the run in nanoseconds of simulated time, including the time to converge.
+    pub simulated_ns: u64,
+    /// The number of events that the simulator executed.
+    pub events: u64,
+    /// The number of messages sent between nodes, including lost ones.
+    pub messages_sent: u64,
+    /// The total size of the messages that nodes received from each other, in bytes, excluding framing.
+    pub bytes_received: u64,
+    /// Counts and latencies of the clients' gets.
+    pub gets: Requests,
+    /// Counts and latencies of the clients' puts, including deletes and data type updates.
+    pub puts: Requests,
+    /// The fraction of requests that succeeded, between 0 and 1. NaN (`null` in JSON) if there were no
+    /// requests.
+    #[serde(deserialize_with = "number_or_null")]
+    pub availability: f64,
+    /// Additional measurements. In JSON, their fields are flattened into the report.
+    #[serde(flatten)]
+    pub measurements: Measurements,
+    /// The largest number of versions that a get found.
+    pub siblings_max: u32,
+    /// How often each kind of event occurred. Newer counters are in [`Measurements::further_counters`].
+    pub counters: BTreeMap<Counter, u64>,
+    /// The number of hints still undelivered at the end of the run.
+    pub hints_left: u64,
+    /// A description of each piece of work that was still unfinished at the end of the run.
+    pub unfinished: Vec<String>,
+    /// The number of plain writes that were acknowledged to clients. Data type updates are not included.
+    pub acked_writes: u64,
+    /// The number of acknowledged writes that were lost.
+    pub lost_writes: u64,
+    /// One sentence for each lost write, up to [`Report::EXAMPLES_MAX`].
+    pub lost: Vec<String>,
+    /// The keys whose replicas differ at the end of the run, up to [`Report::EXAMPLES_MAX`].
+    pub diverged: Vec<DivergedKey>,
+    /// The total number of keys whose replicas differ, including those omitted from `diverged`. They are not
+    /// a violation if the scenario disables repair.
+    pub diverged_keys: u64,
+    /// The violations of each invariant. A count of 0 does not mean that the invariant was checked; see
+    /// `oracles` for that.
+    pub promises: BTreeMap<Promise, Violations>,
+    /// Measurements over time, in intervals of 250 ms of simulated time.
+    pub timeline: Vec<TimelineEntry>,
+    /// The scenario's expectations, each compared with the result of the run.
+    pub expectations: Vec<Expectation>,
+    /// Whether the run met all expectations. A `red` run meets them if the scenario expects its violations.
+    pub expectations_hold: bool,
+}
+
+impl Report {
+    /// The maximum length of `lost` and `diverged`. Additional cases are only counted.
+    pub const EXAMPLES_MAX: usize = 20;
+
+    /// Adds the checker's result to the measurements of a run, and compares them with the expectations.
+    pub(crate) fn judge(mut self, verdict: Verdict, scenario: &Scenario, keys: u64) -> Self {
+        let succeeded = self.gets.succeeded + self.puts.succeeded;
+        self.availability = succeeded as f64 / self.operations() as f64;
+        self.acked_writes += verdict.acked_writes;
+        self.lost_writes += verdict.lost.len() as u64;
+        self.lost.extend(verdict.lost.into_iter().map(|lost| lost.why));
+        self.lost.truncate(Self::EXAMPLES_MAX);
+        self.diverged_keys = verdict.diverged.len() as u64;
+        self.diverged = verdict.diverged.into_iter().take(Self::EXAMPLES_MAX).collect();
+        let lost = Violations { count: self.lost_writes, examples: self.lost.clone() };
+        self.oracles
+            .insert(NO_LOST_ACK.into(), lost.ruling(self.acked_writes, "no plain write was acknowledged"));
+        self.oracles.insert(CONVERGE.into(), self.convergence(scenario, keys));
+        let is_green =
+            self.judgement.is_green() && self.oracles.values().all(|ruling| ruling.violations() == 0);
+        self.verdict = if is_green { "green" } else { "red" }.to_string();
+        self.expectations = self.check_expectations(scenario);
+        self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
+        // Stale and failed requests are violations only if they exceed the scenario's limits.
+        let within =
+            Vec::from_iter([STALE_READS, AVAILABILITY].into_iter().filter(|name| !self.misses(name)));
+        self.judgement.violations.retain(|violation| !within.contains(&&*violation.check));
+        self
+    }
+
+    fn convergence(&self, scenario: &Scenario, keys: u64) -> Ruling {
+        let converges = scenario.cluster.converges();
+        let diverged = self
+            .diverged
+            .iter()
+            .filter(|_| converges)
+            .map(|copies| format!("replicas of {} differ", copies.key));
+        let hints = (self.hints_left > 0).then(|| plural(self.hints_left, "hint is left", "hints are left"));
+        let others = self.unfinished.len() as u64 + u64::from(hints.is_some());
+        let examples =
+            diverged.chain(hints).chain(self.unfinished.clone()).take(Self::EXAMPLES_MAX).collect();
+        let (diverged, keys) = if converges { (self.diverged_keys, keys) } else { (0, 0) };
+        Violations { count: diverged + others, examples }
+            .ruling(keys, "neither anti-entropy nor read repair is on")
+    }
+
+    /// Returns whether the named oracle had at least one case to check in this run.
+    pub fn has_checked(&self, oracle: &str) -> bool {
+        self.oracles.get(oracle).is_some_and(|ruling| ruling.cases() > 0)
+    }
+
+    /// Describes the main problem, if any, in one sentence. Losses that the scenario expects have the lowest
+    /// priority.
+    #[deprecated(note = "use `shrink::Symptom::cause`, which gives a clearer description")]
+    pub fn explanation(&self) -> Option<String> {
+        let lost = || self.lost.first().cloned();
+        let unexpected = lost().filter(|_| self.misses(LOSSES));
+        let broken = || {
+            let mut promises = self.violations_by_promise();
+            promises.find_map(|(promise, broken)| Some(format!("{promise}: {}", broken.examples.first()?)))
+        };
+        let diverged =
+            || self.wrongly_diverged().first().map(|diverged| format!("replicas of {} differ", diverged.key));
+        unexpected.or_else(broken).or_else(diverged).or_else(lost)
+    }
+
+    /// Describes all problems in the report, in one sentence each.
+    pub fn explanations(&self) -> Vec<String> {
+        let lost = self.lost.iter().map(|why| format!("{why}."));
+        let diverged =
+            self.wrongly_diverged().iter().map(|diverged| format!("Replicas of {} differ.", diverged.key));
+        let unfinished = self.unfinished.iter().map(|what| format!("Unfinished: {what}."));
+        let broken = self.violations_by_promise().flat_map(|(promise, broken)| {
+            broken.examples.into_iter().map(move |example| format!("{promise}: {example}"))
+        });
+        let guarantees = self.judgement.convictions().flat_map(|(guarantee, ruling)| {
+            ruling.examples().iter().map(move |example| format!("{guarantee}: {example}"))
+        });
+        lost.chain(guarantees).chain(diverged).chain(broken).chain(unfinished).collect()
+    }
+
+    /// Returns the fraction of requests that succeeded without a retry, between 0 and 1, or NaN if there were
+    /// no requests.
+    pub fn first_attempt_availability(&self) -> f64 {
+        let Measurements { gets_first_attempt, puts_first_attempt, .. } = self.measurements;
+        (gets_first_attempt + puts_first_attempt) as f64 / self.operations() as f64
+    }
+
+    /// Returns the number of requests that were due. A visit that never started because its client was busy
+    /// counts as one request.
+    pub fn operations(&self) -> u64 {
+        self.gets.attempted + self.puts.attempted + self.count_of(counter::Counter::MissedVisits)
+    }
+
+    /// Returns whether the run fails the named expectation.
+    pub(crate) fn misses(&self, name: &str) -> bool {
+        self.expectations.iter().any(|expected| !expected.holds && expected.what.starts_with(name))
+    }
+
+    /// Returns the diverged keys that count as violations. Replicas may differ if the scenario disables
+    /// repair.
+    pub(crate) fn wrongly_diverged(&self) -> &[DivergedKey] {
+        if self.oracles.get(CONVERGE).is_some_and(|ruling| ruling.cases() == 0) {
+            &[]
+        } else {
+            &self.diverged
+        }
+    }
+
+    pub(crate) fn guarantee(&self, guarantee: Guarantee) -> Option<&Ruling> {
+        self.judgement.guarantees.get(&guarantee)
+    }
+
+    /// Returns the oracles that checked at least one case and found no violation.
+    pub(crate) fn kept_promises(&self) -> Vec<String> {
+        let kept = self.oracles.iter().filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. }));
+        kept.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn check_expectations(&self, scenario: &Scenario) -> Vec<Expectation> {
+        let expect = &scenario.expect;
+        let lost_max =
+            expect.lost_writes_max.unwrap_or(if expect.lost_writes_min > 0 { u64::MAX } else { 0 });
+        let mut found: Vec<Expectation> = Vec::new();
+        found.extend(at_most(LOSSES, self.lost_writes, lost_max).filter(|_| self.has_checked(NO_LOST_ACK)));
+        if expect.lost_writes_min > 0 {
+            found.push(at_least(LOSSES, self.lost_writes, expect.lost_writes_min));
+        }
+        if scenario.cluster.converges() {
+            found.extend(at_most(DIVERGED_KEYS, self.diverged_keys, expect.diverged_keys_max));
+        }
+        found.extend(
+            expect
+                .stale_reads_max
+                .and_then(|max| at_most(STALE_READS, self.count_of(counter::Counter::StaleReads), max)),
+        );
+        found.extend(at_most("hints left", self.hints_left, 0));
+        found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
+        for (promise, broken) in
+            self.violations_by_promise().filter(|(promise, _)| self.has_checked(&promise.to_string()))
+        {
+            found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
+        }
+        for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
+            found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));
+        }
+        let actual = self.availability;
+        let min = expect.availability_min.value();
+        if !actual.is_nan() || min > 0.0 {
+            let what = format!("{AVAILABILITY}: {}, at least {}", percent(actual), percent(min));
+            found.push(Expectation { what, holds: actual >= min });
+        }
+        let happened = expect.happened.iter();
+        found.extend(happened.map(|(counter, min)| at_least(&counter.name(), self.count_of(*counter), *min)));
+        if let Some(ruling) = self.oracles.get(Self::LINEARIZABLE).filter(|ruling| ruling.cases() > 0) {
+            let max = scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0);
+            found.extend(at_most(&format!("{} broken", Self::LINEARIZABLE), ruling.violations(), max));
+        }
+        found
+    }
+}
+
+pub(crate) const NO_LOST_ACK: &str = "NoLostAck";
+pub(crate) const CONVERGE: &str = "Converge";
+
+/// The names that the descriptions of expectations start with.
+pub(crate) const LOSSES: &str = "acknowledged writes lost";
+pub(crate) const DIVERGED_KEYS: &str = "keys diverged";
+pub(crate) const STALE_READS: &str = "stale reads";
+pub(crate) const AVAILABILITY: &str = "availability";
+
+fn number_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+    Ok(Option::deserialize(from)?.unwrap_or(f64::NAN))
+}
+
+/// Returns `None` if there is no limit.
+fn at_most(what: &str, found: u64, max: u64) -> Option<Expectation> {
+    let expectation = || Expectation { what: format!("{what}: {found}, at most {max}"), holds: found <= max };
+    (max != u64::MAX).then(expectation)
+}
+
+fn at_least(what: &str, found: u64, min: u64) -> Expectation {
+    Expectation { what: format!("{what}: {found}, at least {min}"), holds: found >= min }
+}
+
+/// Formats a fraction between 0 and 1 as a percentage with three decimals, without ever rounding up to 100 %.
+/// NaN means that there were no requests.
+pub fn percent(part: f64) -> String {
+    if part.is_nan() {
+        return "unknown without requests".into();
+    }
+    let shown = if part < 1.0 { part.min(0.999_99) } else { part };
+    format!("{:.3} %", shown * 100.0)
+}
+
+pub fn describe_copies(diverged: &DivergedKey) -> String {
+    let copies =
+        diverged.copies.iter().map(|copy| format!("{} has [{}]", copy.node, join(&copy.versions, " ")));
+    join(copies, ", ")
+}

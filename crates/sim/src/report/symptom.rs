@@ -1,0 +1,201 @@
+use std::collections::BTreeSet;
+use std::fmt;
+
+use cartwheel_check::{Guarantee, Judge, Ruling, Service};
+
+use super::failure::Failure;
+use crate::report::{DIVERGED_KEYS, LOSSES, Report, describe_copies};
+use crate::scenario::promise::Promise;
+use crate::util::words::plural;
+
+/// The ways in which a run can fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Symptom {
+    /// An acknowledged write was lost (`NoLostAck`).
+    LostWrite,
+    /// An oracle found a violation of this invariant.
+    Broken(Promise),
+    /// A checker found a violation of this guarantee. `Writable` represents all availability checkers;
+    /// [`Symptom::judge`] tells them apart.
+    Guarantee(Guarantee),
+    /// More keys than the scenario allows have replicas that differ at the end of the run.
+    Diverged,
+    /// Hints were still undelivered at the end of the run.
+    HintsLeft,
+    /// Other work was still unfinished at the end of the run.
+    Unfinished,
+}
+
+/// The symptoms that lead to the best explanations. A broken codec can cause any other symptom, and the rest
+/// are ordered from what clients see to what only oracles see.
+const LEADING: [Symptom; 15] = [
+    Symptom::LostWrite,
+    Symptom::Broken(Promise::CodecTruth),
+    Symptom::Broken(Promise::NoResurrect),
+    Symptom::Broken(Promise::OncePerRequest),
+    Symptom::Broken(Promise::DotUnique),
+    Symptom::Broken(Promise::ClockMonotone),
+    Symptom::Broken(Promise::SiblingBound),
+    Symptom::Broken(Promise::HandoffSafe),
+    Symptom::Broken(Promise::Regular),
+    Symptom::Broken(Promise::QuorumTruth),
+    Symptom::Broken(Promise::HintLive),
+    Symptom::Broken(Promise::Placement),
+    Symptom::Broken(Promise::RingConverge),
+    Symptom::Broken(Promise::Merged),
+    Symptom::Diverged,
+];
+
+impl Symptom {
+    /// Returns the symptoms in `report`, most serious first, and some more than once.
+    pub(crate) fn all_in(report: &Report) -> impl Iterator<Item = Self> {
+        // A collapse also delays hints and repairs, but what clients see is the failed requests.
+        let recovers = report.judgement.service.get(&Service::Recovers);
+        let collapse =
+            recovers.filter(|ruling| ruling.violations() > 0).map(|_| Self::Guarantee(Guarantee::Writable));
+        let [lost, codec, others @ ..] = LEADING;
+        [lost, codec]
+            .into_iter()
+            .chain(collapse)
+            .chain(others)
+            .chain(Guarantee::ALL.map(Self::Guarantee))
+            .chain(Promise::ALL.iter().copied().map(Self::Broken))
+            .chain([Self::HintsLeft, Self::Unfinished])
+            .filter(|symptom| symptom.is_in(report))
+    }
+
+    /// Returns the name of the oracle or guarantee that reports this symptom.
+    pub fn oracle(self) -> String {
+        match self {
+            Self::LostWrite => "NoLostAck".into(),
+            Self::Broken(promise) => promise.to_string(),
+            Self::Guarantee(guarantee) => guarantee.to_string(),
+            Self::Diverged | Self::HintsLeft | Self::Unfinished => "Converge".into(),
+        }
+    }
+
+    /// Returns the names of the oracles and checkers that found a problem in `report`.
+    pub fn seen_by(report: &Report) -> BTreeSet<String> {
+        let oracles = Self::all_in(report).filter(|symptom| !matches!(symptom, Self::Guarantee(_)));
+        oracles
+            .map(Self::oracle)
+            .chain(report.judgement.convictions().map(|(judge, _)| judge.to_string()))
+            .collect()
+    }
+
+    /// Returns the first checker that found this symptom in `report`.
+    pub fn judge(self, report: &Report) -> Option<Judge> {
+        self.conviction(report).map(|(judge, _)| judge)
+    }
+
+    fn conviction(self, report: &Report) -> Option<(Judge, &Ruling)> {
+        report.judgement.convictions().find(|(judge, _)| match judge {
+            Judge::Guarantee(guarantee) => self == Self::Guarantee(*guarantee),
+            _ => self == Self::Guarantee(Guarantee::Writable),
+        })
+    }
+
+    /// Returns the most serious symptom in `report`. An expected event that did not occur is not a symptom.
+    pub fn of(report: &Report) -> Option<Self> {
+        Self::all_in(report).next()
+    }
+
+    /// Returns whether `report` shows this symptom. Lost writes and diverged keys count only above the
+    /// scenario's limits.
+    pub fn is_in(self, report: &Report) -> bool {
+        match self {
+            Self::LostWrite => report.lost_writes > 0 && report.misses(LOSSES),
+            Self::Broken(promise) => report.violations_of(promise).is_some_and(|broken| broken.count > 0),
+            Self::Guarantee(_) => self.judge(report).is_some(),
+            Self::Diverged => report.misses(DIVERGED_KEYS),
+            Self::HintsLeft => report.hints_left > 0,
+            Self::Unfinished => !report.unfinished.is_empty(),
+        }
+    }
+
+    /// Explains what went wrong in `report` for readers who do not know the code, with the name of the check
+    /// and an example.
+    pub fn cause(self, report: &Report) -> String {
+        let check = Failure::Symptom(self).check(report);
+        let problem = self.problem_in(report);
+        match self.examples(report).first().filter(|_| !self.has_many_rules()) {
+            Some(example) => format!("{problem} ({check}): {example}"),
+            None => format!("{problem} ({check})"),
+        }
+    }
+
+    /// Describes what went wrong in `report`, in general terms if possible.
+    pub(crate) fn problem_in(self, report: &Report) -> String {
+        let example = self.examples(report).into_iter().next().filter(|_| self.has_many_rules());
+        example.unwrap_or_else(|| self.judge(report).map_or_else(|| self.problem(), Judge::problem).into())
+    }
+
+    /// Returns whether the check covers such different rules that only an example can say what happened.
+    fn has_many_rules(self) -> bool {
+        use Promise::{CodecTruth, DurableAck, Expires, QuorumTruth, RingConverge};
+        matches!(self, Self::Broken(CodecTruth | DurableAck | Expires | QuorumTruth | RingConverge))
+    }
+
+    fn examples(self, report: &Report) -> Vec<String> {
+        match self {
+            Self::LostWrite => report.lost.clone(),
+            Self::Broken(promise) => {
+                report.violations_of(promise).map(|broken| broken.examples).unwrap_or_default()
+            }
+            Self::Guarantee(_) => {
+                self.conviction(report).map(|(_, ruling)| ruling.examples().to_vec()).unwrap_or_default()
+            }
+            Self::Diverged => {
+                report.diverged.iter().map(|key| format!("{}: {}", key.key, describe_copies(key))).collect()
+            }
+            Self::HintsLeft => vec![plural(report.hints_left, "hint is left", "hints are left")],
+            Self::Unfinished => report.unfinished.clone(),
+        }
+    }
+
+    fn problem(self) -> &'static str {
+        match self {
+            Self::LostWrite => "An acknowledged write was lost",
+            Self::Broken(promise) => promise.problem(),
+            Self::Guarantee(guarantee) => guarantee.problem(),
+            Self::Diverged => "The copies of a key still differ after all faults have ended",
+            Self::HintsLeft => "Nodes still lack writes that they had missed, although all faults have ended",
+            Self::Unfinished => "The cluster did not finish its work after all faults had ended",
+        }
+    }
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::LostWrite | Self::Broken(_) | Self::Guarantee(_) => f.write_str(&self.oracle()),
+            Self::Diverged => f.write_str("Converge: replicas differ"),
+            Self::HintsLeft => f.write_str("Converge: hints are left"),
+            Self::Unfinished => f.write_str("Converge: something is still in progress"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn a_check_with_many_rules_says_which_was_broken() {
+        let mut report = Report::default();
+        let broken = crate::report::Violations { count: 1, examples: vec!["n1 ignored a fence".into()] };
+        report.promises.insert(crate::report::Promise::DurableAck, broken);
+        assert_eq!(Symptom::of(&report).unwrap().cause(&report), "n1 ignored a fence (DurableAck)");
+    }
+
+    #[test]
+    fn a_judge_of_the_service_is_named_as_itself() {
+        let mut report = Report::default();
+        let ruling = Ruling::Broken { cases: 1, violations: 1, examples: vec!["at n1".into()] };
+        report.judgement.service.insert(Service::Readable, ruling);
+        let cause = Symptom::of(&report).unwrap().cause(&report);
+        assert_eq!(cause, "A get failed although enough nodes could be reached (Readable): at n1");
+        assert_eq!(Symptom::seen_by(&report), ["Readable".to_owned()].into());
+    }
+}

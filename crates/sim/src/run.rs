@@ -1,0 +1,309 @@
+//! The simulator's event loop.
+//!
+//! Every run has two phases. In the fault phase, clients send requests and faults are injected, while oracles
+//! check the nodes' invariants. Then all faults end, and the cluster must converge within a time limit.
+//!
+//! [`Simulator`] is made of single-purpose components. Its own methods are the steps that span several of
+//! them: passing an input to a node, delivering a request, injecting a fault, or ending the run.
+
+pub mod checkpoints;
+pub(crate) mod clients;
+pub(crate) mod clock_readings;
+mod driver;
+pub(crate) mod ending;
+pub(crate) mod faults;
+pub(crate) mod feedback;
+mod leader;
+pub(crate) mod ledger;
+pub(crate) mod links;
+pub(crate) mod observers;
+mod operator;
+pub mod replay;
+mod storage;
+mod verdict;
+
+use self::checkpoints::Checkpoints;
+pub use self::clients::application;
+use self::clients::application::Host;
+use self::clients::calls::Calls;
+use self::ending::RestPhase;
+use self::faults::Faults;
+use self::faults::fault_log::FaultLog;
+use self::feedback::Feedback;
+use self::ledger::Ledger;
+use self::observers::Audience;
+use self::observers::meter::Meter;
+use self::observers::recorder::Recorder;
+pub use self::observers::{NodeStep, Observers, StepCause};
+use self::operator::Operator;
+use self::verdict::Evidence;
+use crate::oracles::Oracle;
+use crate::report::{Feature, Report};
+use crate::scenario::file::Scenario;
+use crate::scenario::{DiskSpeeds, PlantedBug};
+use crate::streams::Streams;
+use crate::trace::Recording;
+use crate::util::node_index::NodeIndex;
+use crate::workload::Clients;
+use crate::workload::application::AppInput;
+use crate::world::agenda::{Agenda, Event};
+use crate::world::cluster_snapshot::ClusterSnapshot;
+use crate::world::network::Network;
+use crate::world::nodes::Nodes;
+
+impl Scenario {
+    /// Runs the simulation. The same scenario and seed produce the same report on every machine with the same
+    /// build.
+    pub fn run(&self, seed: u64) -> Report {
+        self.run_observed(seed, Observers::default())
+    }
+
+    /// Like [`Self::run`], but also calls the observers. A run [with a leader](Self::has_leader) produces no
+    /// recording and no node steps.
+    ///
+    /// # Panics
+    ///
+    /// Panics if a scenario with a leader was modified to contain a planted bug, or anything that
+    /// [`Self::parse`] rejects.
+    pub fn run_observed<'a>(&'a self, seed: u64, observers: Observers<'a>) -> Report {
+        if self.has_leader() {
+            return leader::simulate(self, seed, observers);
+        }
+        let mut simulator = Simulator::new(self, seed, observers);
+        simulator.run();
+        simulator.finish(seed)
+    }
+
+    /// Like [`Self::run`], but also returns the full recording.
+    pub fn run_recorded(&self, seed: u64) -> (Report, Recording) {
+        let mut recording = Recording::default();
+        let mut keep = |whole| recording = whole;
+        let observers =
+            Observers { on_recording: Some(&mut keep), wants_whole_recording: true, ..Observers::default() };
+        (self.run_observed(seed, observers), recording)
+    }
+
+    /// Like [`Self::run`], but also returns an explicit scenario, which lists every visit and fault with its
+    /// time.
+    ///
+    /// When the explicit scenario runs, only the network, the disks and the nodes still use random numbers.
+    /// The puts that preload the keys of a YCSB workload become ordinary visits, so they count in the client
+    /// metrics.
+    pub fn run_and_spell_out(&self, seed: u64) -> (Report, Self) {
+        let mut explicit = None;
+        let mut keep = |scenario: Self| explicit = Some(scenario.into_variant());
+        let observers = Observers { on_explicit_scenario: Some(&mut keep), ..Observers::default() };
+        (self.run_observed(seed, observers), explicit.expect("every run emits its explicit scenario"))
+    }
+}
+
+pub(crate) struct Simulator<'a> {
+    scenario: &'a Scenario,
+    bug: Option<PlantedBug>,
+    agenda: Agenda,
+    pub nodes: Nodes,
+    disk_speeds: DiskSpeeds,
+    network: Network,
+    feedback: Option<Box<Feedback>>,
+    clients: Clients,
+    ledger: Ledger,
+    calls: Calls,
+    /// Set only when simulating an application.
+    host: Option<Box<Host<'a>>>,
+    operator: Operator,
+    faults: Faults,
+    rest: RestPhase,
+    oracle: Oracle,
+    checkpoints: Checkpoints,
+    meter: Meter,
+    audience: Audience<'a>,
+}
+
+impl<'a> Simulator<'a> {
+    pub fn new(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Self {
+        assert!(
+            !scenario.has_leader(),
+            "cluster.replication: leader; allowed in replays and applications: leaderless"
+        );
+        let streams = Streams::new(seed);
+        let nodes = Nodes::new(scenario, streams);
+        let mut clients = observers.clients(scenario, streams);
+        clients.conditional_every = scenario.further.workload.conditional_every.unwrap_or(0);
+        Self {
+            scenario,
+            bug: scenario.bug(),
+            agenda: Agenda::new(scenario, streams),
+            network: Network::of(scenario, nodes.count(), streams),
+            feedback: Feedback::new(scenario),
+            disk_speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
+            ledger: Ledger::new(scenario, streams),
+            calls: Calls::default(),
+            host: None,
+            operator: Operator::new(scenario),
+            faults: Faults::new(scenario, streams),
+            rest: RestPhase::default(),
+            oracle: Oracle::new(scenario),
+            checkpoints: Checkpoints::default(),
+            meter: Meter::default(),
+            audience: Audience::new(observers, scenario, &nodes, &clients),
+            nodes,
+            clients,
+        }
+    }
+
+    fn begin(&mut self) {
+        for node in NodeIndex::all(self.scenario.cluster.nodes as usize) {
+            self.start(node);
+        }
+        self.request_bucket_ttls();
+        if self.host.is_some() {
+            self.notify_application(0, AppInput::Start);
+        } else {
+            for client in 0..self.clients.clients() {
+                let next = self.clients.think(client, 0);
+                self.schedule_client(client, next);
+            }
+            (0..self.ledger.keys().count())
+                .for_each(|owner| self.agenda.schedule(0, Event::Ledger { owner }));
+        }
+        let cluster = &self.scenario.cluster;
+        if cluster.replica_timeout.ns() / 4 > cluster.reap_after.max(cluster.gossip_interval).ns() {
+            self.meter.features.note_until(Feature::LongTimeouts, u64::MAX);
+        }
+        self.faults.schedule_first_events(self.scenario, &mut self.agenda);
+        if let Some(listing) = self.scenario.listing {
+            self.agenda.schedule_at(listing.every.ns(), Event::BeginListing);
+        }
+        self.agenda.schedule_at(self.scenario.duration.ns(), Event::AllFaultsEnd);
+    }
+
+    pub fn run(&mut self) {
+        self.begin();
+        let mut end = self.scenario.duration.ns() + self.scenario.settle.ns();
+        while let Some(at) = self.agenda.next_time() {
+            if at > end
+                && self.scenario.settles_while_progressing()
+                && self.rest.extends(self.meter.repairs())
+            {
+                end += self.scenario.settle.ns();
+            }
+            let is_over = at > self.agenda.stop_at_ns
+                || (at > end && !self.rest.has_begun() && !self.has_application_delayed_settling(at));
+            if is_over || self.rest.is_over() {
+                break;
+            }
+            self.agenda.advance_to(at);
+            if self.agenda.events().is_multiple_of(4_096) && !self.audience.note_progress(at) {
+                break;
+            }
+            if self.inform(|oracle, snapshot| oracle.inspect(snapshot)) {
+                self.nodes.indexes().for_each(|node| self.nodes.update_ring(self.agenda.now(), node));
+                self.nodes.rings.forget(at, self.scenario.cluster.request_timeout.ns());
+                self.meter.features.end_moment(at, &self.nodes);
+                let (checkpoints, mut evidence) = self.evidence();
+                checkpoints.forget_old_writes(&mut evidence);
+                self.audience.emit_recording(at);
+            }
+            let event = self.agenda.pop().expect("an event is due");
+            if let Event::AllFaultsEnd = event {
+                // A fault that delays messages is not over until they have arrived.
+                let late = self.agenda.iter().filter(|(_, event)| matches!(event, Event::Deliver { .. }));
+                end += late.map(|(due_ns, _)| due_ns.saturating_sub(at)).max().unwrap_or(0);
+            }
+            self.execute(event);
+        }
+    }
+
+    // Inlined to avoid another copy of the event.
+    #[inline(always)]
+    fn execute(&mut self, event: Event) {
+        if let Some(until) = self.nodes.paused_until(self.agenda.now(), &event) {
+            if let Event::Deliver { from, to, .. } = event {
+                self.record(|recorder, snapshot| recorder.record_delay(snapshot.at_ns, from, to, until));
+            }
+            return self.agenda.schedule_at(until, event);
+        }
+        match event {
+            Event::Deliver { from, to, traffic, delta_bytes, message } => {
+                self.deliver((from, to), traffic, delta_bytes, message);
+            }
+            Event::Link { from, to } => self.on_link_event((from, to)),
+            Event::Storage { node, start, request } => self.on_storage(node, start, request),
+            Event::Synced { node, start } => self.on_synced(node, start),
+            Event::CancelUpdate { node, start, ticket } => self.cancel_update(node, start, ticket),
+            Event::Timer { node, start } => self.on_timer(node, start),
+            Event::Clock { node, start, event } => self.on_clock_event(node, start, event),
+            Event::Request { node, request } => self.on_request(node, *request),
+            Event::Response { call, result } => self.on_response(call, result),
+            Event::Application(input) => self.run_application(*input),
+            Event::Visit { client } => self.begin_visit(client),
+            Event::ClientCrash { call } => self.crash_client(call),
+            Event::ClientTimeout { call } => self.expire_call(call),
+            Event::ClientRestart { client } => {
+                let ask = self.clients.ask(client);
+                self.send_request(client, ask);
+            }
+            Event::Fault { index } => self.inject(FaultLog::listed(index), &self.scenario.fault[index]),
+            Event::PartOfFault(origin, fault) => {
+                if self.agenda.is_fault_phase() {
+                    self.inject(origin, &fault);
+                }
+            }
+            Event::CheckHealing => {
+                let Self { faults, agenda, meter, nodes, clients, network, operator, .. } = self;
+                faults.check_healing(agenda, meter, nodes, clients, network, operator);
+            }
+            Event::NemesisFault => self.inject_random_fault(),
+            Event::CoincidingFault { node, peer } => self.inject_coinciding_fault(node, peer),
+            Event::FaultEnd(end) => self.end_fault(end),
+            Event::AllFaultsEnd => self.end_all_faults(),
+            Event::CheckConvergence => self.check_convergence(),
+            Event::CopyDisks => self.copy_disks(),
+            Event::StartOver { node, start } => self.start_over(node, start),
+            Event::Copy { of, start, event } => self.on_copy(of, start, &event),
+            Event::MembershipTask { task, attempt } => {
+                self.operate(|operator, console| operator.attempt_membership_task(console, task, attempt));
+            }
+            Event::SettingTask { task } => {
+                self.operate(|operator, console| operator.attempt_setting_task(console, task));
+            }
+            Event::PlanTask { task } => {
+                self.operate(|operator, console| operator.attempt_plan_task(console, task));
+            }
+            Event::Ledger { owner } => self.on_ledger_timer(owner),
+            Event::BeginListing => self.begin_regular_listing(),
+            Event::ContinueListing { node, start, call } => self.continue_listing(node, start, call),
+        }
+    }
+
+    pub fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
+        event(&mut self.oracle, &self.nodes.snapshot(&self.agenda, self.clients.truth(), &self.network))
+    }
+
+    fn record(&mut self, event: impl FnOnce(&mut Recorder, &ClusterSnapshot<'_>)) {
+        if let Some(recorder) = self.audience.recorder() {
+            event(recorder, &self.nodes.snapshot(&self.agenda, self.clients.truth(), &self.network));
+        }
+    }
+
+    fn evidence(&mut self) -> (&mut Checkpoints, Evidence<'_>) {
+        let Self { scenario, agenda, nodes, faults, network, clients, oracle, meter, checkpoints, .. } = self;
+        (checkpoints, Evidence { scenario, agenda, nodes, faults, network, clients, oracle, meter })
+    }
+}
+
+impl Scenario {
+    /// Repeats an unfinished run without the limit of `settle`. If it is green then, notes in `report` how long
+    /// it needs.
+    pub fn diagnose_settle(&self, report: &mut Report) {
+        let has_run_out = report.simulated_ns + 1_000_000_000 >= self.duration.ns() + self.settle.ns();
+        if report.verdict == "green" || !has_run_out || self.settles_while_progressing() {
+            return;
+        }
+        let mut patient = self.clone();
+        patient.settle_while_progressing();
+        let again = patient.run(report.seed);
+        let needed_us = again.simulated_ns.saturating_sub(self.duration.ns()) / 1_000;
+        report.measurements.settle_needed_us = (again.verdict == "green").then_some(needed_us);
+    }
+}

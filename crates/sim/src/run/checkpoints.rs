@@ -1,0 +1,333 @@
+//! Checkpoints let a long run check old writes early and forget them, so that its memory use stays bounded.
+//!
+//! A checkpoint records, for each key, the oldest write held by any disk, journal or backup. Older writes can
+//! then exist only in messages or in requests that nodes are still processing. Once all of those have
+//! finished without reaching a disk, the fate of those writes is decided. The checkers run on the history
+//! with and without them, using the versions on disk as the final reads. The difference between the two
+//! verdicts belongs to the old writes, and is added to the final verdict.
+//!
+//! A forgotten write that turns up on a disk violates `NoResurrect`. Checkpoints use no random numbers and
+//! schedule no events.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+
+use cartwheel_check::{Copies, Copy, Judgement, Outcome, Ruling, Violation, ViolationKind, WriteId};
+use cartwheel_core::Key;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Siblings;
+
+use super::verdict::Evidence;
+use crate::oracles::Oracle;
+use crate::report::Violations;
+use crate::run::ending::final_reads::FinalReads;
+use crate::scenario::counter::Counter;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::seconds;
+use crate::workload::{Clients, Obsolete, Truth};
+use crate::world::agenda::Event;
+use crate::world::copies::Payload;
+
+/// How long nodes may take to finish the work that a late message triggers.
+const MARGIN_NS: u64 = 3_000_000_000;
+
+/// After this many visits, and at least one per key, a checkpoint does not wait for `judge_every`.
+const VISITS_MAX: u64 = 20_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Checkpoints {
+    /// The number of visits that had ended when the last checkpoint was opened.
+    visits: u64,
+    open: Option<Checkpoint>,
+    /// The longest a node may keep working on a request that its client has abandoned.
+    abandoned_ns_max: u64,
+    /// The verdicts for the forgotten writes.
+    judgement: Judgement,
+    pub acked_writes: u64,
+    pub lost: Violations,
+    pub deletes: u64,
+}
+
+#[derive(Debug)]
+struct Checkpoint {
+    at_ns: u64,
+    /// When the messages and pauses in progress at `at_ns` will have ended, unless a later fault or a queue
+    /// delays them.
+    quiet_ns: u64,
+    requests_begun: Vec<u64>,
+    /// For each key, the position of the oldest write whose fate is undecided.
+    floors: BTreeMap<usize, usize>,
+    /// The data type updates that all copies contained.
+    settled_changes: BTreeSet<RequestId>,
+}
+
+impl Checkpoint {
+    fn new(run: &Evidence<'_>) -> Self {
+        let truth = run.clients.truth();
+        let is_in_flight = |event: &Event| {
+            matches!(event, Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. })
+        };
+        let arrivals = run.agenda.iter().filter(|(_, event)| is_in_flight(event)).map(|(due_ns, _)| due_ns);
+        let waits = run
+            .nodes
+            .iter()
+            .map(|process| process.downtime.paused_until_ns.max(process.disk_errors.stalled_until(None)));
+        let mut states: BTreeMap<&Key, Vec<&Siblings>> = BTreeMap::new();
+        for (key, state) in
+            run.nodes.iter().flat_map(|process| process.disks()).flat_map(|disk| disk.states())
+        {
+            states.entry(key).or_default().push(state);
+        }
+        let mut checkpoint = Self {
+            at_ns: run.agenda.now(),
+            quiet_ns: arrivals.chain(waits).fold(run.agenda.now(), u64::max),
+            requests_begun: run.clients.requests_begun(),
+            floors: truth.last_places().collect(),
+            settled_changes: BTreeSet::new(),
+        };
+        run.clients.pending_writes().for_each(|write| checkpoint.keep(truth, write.id));
+        for (key, states) in &states {
+            let held: BTreeSet<WriteId> = states.iter().flat_map(|state| truth.of_siblings(state)).collect();
+            // An unacknowledged version may be the only one that carries an acknowledged write.
+            let carried = held.iter().filter_map(|write| truth.latest_acknowledged_in(*write));
+            held.iter().copied().chain(carried).for_each(|write| checkpoint.keep(truth, write));
+            // If a single version wins, the writes that only the losers had seen are lost.
+            if run.oracle.findings.one_value.period(key).is_some() {
+                truth.first_disputed(&held).into_iter().for_each(|write| checkpoint.keep(truth, write));
+            }
+        }
+        // The last write to a reaped key may have lost on timestamp to an earlier delete that is no longer on
+        // any disk.
+        checkpoint.floors.retain(|key, _| {
+            let key = &run.clients.keys()[*key];
+            states.contains_key(key) || run.oracle.findings.one_value.period(key).is_none()
+        });
+        for (key, state) in run.clients.earlier_reads().filter(|(_, state)| !state.is_empty()) {
+            states.entry(&run.clients.keys()[key]).or_default().push(state);
+        }
+        checkpoint.settled_changes = run.oracle.data_types.settled(truth, &states);
+        checkpoint
+    }
+
+    /// Returns whether the nodes have finished all requests that had started by the checkpoint. A write still
+    /// in flight to a disk stays undecided.
+    fn try_close(&mut self, run: &Evidence<'_>, timeout_ns: u64, every_ns: u64) -> bool {
+        let now_ns = run.agenda.now();
+        // A node that is paused before a request times out resumes that request afterwards.
+        if now_ns <= self.quiet_ns.saturating_add(timeout_ns) {
+            self.quiet_ns = run
+                .nodes
+                .iter()
+                .map(|process| process.downtime.paused_until_ns)
+                .fold(self.quiet_ns, u64::max);
+        }
+        let due_ns = self.quiet_ns.saturating_add(timeout_ns + MARGIN_NS);
+        if now_ns < due_ns.max(self.at_ns + every_ns) || run.clients.waits_for_any(&self.requests_begun) {
+            return false;
+        }
+        let truth = run.clients.truth();
+        for payload in run.nodes.snapshot(run.agenda, truth, run.network).payloads() {
+            match payload {
+                Payload::Request(request) if has_begun(&self.requests_begun, request) => {
+                    self.quiet_ns = now_ns;
+                    return false;
+                }
+                Payload::Request(_) => {}
+                Payload::State(_, state) => {
+                    truth.of_siblings(state).for_each(|write| self.keep(truth, write));
+                }
+            }
+        }
+        self.keep_not_yet_overwritten(run);
+        true
+    }
+
+    /// Keeps the writes of single-value buckets whose fate depends on puts without a read. Any version on a
+    /// disk may be the one that survives, so this assumes that the oldest does.
+    fn keep_not_yet_overwritten(&mut self, run: &Evidence<'_>) {
+        let one_value = &run.oracle.findings.one_value;
+        if one_value.is_empty() {
+            return;
+        }
+        let truth = run.clients.truth();
+        let keys = run.clients.keys();
+        let until_ns = run.clients.overwritten_until_ns(|key| {
+            let disks = run.nodes.iter().flat_map(|process| process.disks());
+            let oldest = disks.flat_map(|disk| truth.of_siblings(disk.read(&keys[key]))).min();
+            truth.known_to(oldest.into_iter())
+        });
+        for write in run.clients.history().acked() {
+            if let Some(key) = truth.key_of(write.id)
+                && until_ns.get(&key).is_some_and(|ns| *ns < write.ended_ns)
+                && one_value.period(&keys[key]).is_some()
+            {
+                self.keep(truth, write.id);
+            }
+        }
+    }
+
+    fn keep(&mut self, truth: &Truth, write: WriteId) {
+        if let Some((key, place)) = truth.key_of(write).zip(truth.place(write)) {
+            self.keep_from(key, place);
+        }
+    }
+
+    fn keep_from(&mut self, key: usize, place: usize) {
+        self.floors.entry(key).and_modify(|floor| *floor = place.min(*floor));
+    }
+}
+
+impl Checkpoints {
+    pub fn note_abandoned_attempt(&mut self, timeout_ns: u64) {
+        self.abandoned_ns_max = self.abandoned_ns_max.max(timeout_ns);
+    }
+
+    /// Records that `node`'s disk holds `state` after an update.
+    pub fn note_stored_state(
+        &mut self,
+        now_ns: u64,
+        clients: &Clients,
+        oracle: &mut Oracle,
+        node: NodeIndex,
+        key: &Key,
+        state: &Siblings,
+    ) {
+        let truth = clients.truth();
+        if self.open.is_none() && self.judgement.guarantees.is_empty() {
+            return;
+        }
+        for write in truth.of_siblings(state) {
+            self.open.iter_mut().for_each(|open| open.keep(truth, write));
+            if truth.is_forgotten(write) {
+                let facts = Violation::of(ViolationKind::Returned)
+                    .key(key)
+                    .write(write)
+                    .node(node.number())
+                    .at_ns(now_ns);
+                oracle.findings.add(Promise::NoResurrect, facts, || {
+                    let at = seconds(now_ns);
+                    format!("{write} of {key} reached {node} at {at}, long after it had left all disks")
+                });
+            }
+        }
+    }
+
+    /// Takes the verdicts for forgotten writes. Passing ones are valid only if the writes that superseded
+    /// them get a final check.
+    pub fn take_judgement(&mut self, reads: &FinalReads) -> Judgement {
+        let mut judgement = mem::take(&mut self.judgement);
+        let is_read = reads.are_complete();
+        judgement.guarantees.retain(|_, ruling| ruling.violations() > 0 || (is_read && ruling.cases() > 0));
+        judgement.service.retain(|_, ruling| ruling.cases() > 0);
+        judgement
+    }
+
+    /// Runs with listed visits have checkpoints too, so that an explicit scenario is checked exactly like the
+    /// run it reproduces.
+    pub fn forget_old_writes(&mut self, run: &mut Evidence<'_>) {
+        let every_ns = run.scenario.judge_every.ns();
+        if every_ns == 0 || !run.agenda.is_fault_phase() {
+            return;
+        }
+        let visits = run.clients.visits_ended();
+        let is_crowded = visits - self.visits >= VISITS_MAX.max(run.clients.keys().len() as u64);
+        let every_ns = if is_crowded { every_ns.min(MARGIN_NS) } else { every_ns };
+        let timeout_ns = self.abandoned_ns_max.max(run.scenario.cluster.request_timeout.ns());
+        if let Some(checkpoint) = self.open.take_if(|open| open.try_close(run, timeout_ns, every_ns)) {
+            self.check_and_forget(run, checkpoint);
+        }
+        let has_use = (is_crowded || run.agenda.now() >= every_ns)
+            && run.agenda.now() + every_ns < run.scenario.duration.ns();
+        if self.open.is_none() && has_use && run.faults.copy_processes.is_empty() {
+            self.open = Some(Checkpoint::new(run));
+            self.visits = visits;
+        }
+    }
+
+    fn check_and_forget(&mut self, run: &mut Evidence<'_>, checkpoint: Checkpoint) {
+        let Checkpoint { at_ns, requests_begun, mut floors, settled_changes, .. } = checkpoint;
+        let undone = run.clients.undo(&run.faults.undone_periods());
+        let truth = run.clients.truth();
+        floors.retain(|key, floor| *floor > truth.first_place(*key));
+        run.oracle.data_types.note_recounts(truth);
+        let obsolete = Obsolete { floors, ..run.oracle.data_types.obsolete(truth, &settled_changes) };
+        let changed = truth.changes().iter().filter(|(change, _)| obsolete.changes.contains(&change.request));
+        let keys = obsolete.floors.keys().copied().chain(changed.map(|(change, _)| change.key));
+        let states: BTreeMap<usize, Siblings> = keys.map(|key| (key, Siblings::default())).collect();
+        let states = states.into_keys().map(|key| (key, run.state_on_disks(key))).collect();
+
+        self.check_obsolete_writes(run, &obsolete, &states, &undone);
+        let with_old_writes = run.check_keys(&states);
+        let is_old = |request| has_begun(&requests_begun, request);
+        run.clients.forget(&obsolete, is_old);
+        let without_them = run.check_keys(&states);
+        self.judgement.add(&difference(&with_old_writes, &without_them));
+
+        run.oracle.forget(run.clients.truth(), run.clients.keys(), &obsolete, is_old);
+        let old_gets = run.oracle.facts.service.take_gets_before(at_ns);
+        self.judgement.add(&run.judge_service(&old_gets));
+        let delays = run.delays();
+        let gets = run.oracle.facts.service.log.failed_gets.iter().map(|get| get.attempt.began_ns);
+        let oldest_ns = gets.chain(run.clients.log.first_failure_ns()).fold(at_ns, u64::min);
+        let needed_ns = oldest_ns.saturating_sub(delays.detection_ns + delays.recovery_ns);
+        run.network.outages.forget_before(needed_ns);
+        run.oracle.node_outages.forget_before(needed_ns);
+        run.oracle.facts.forget_before(needed_ns);
+        run.meter.count(Counter::Checkpoints);
+    }
+
+    fn check_obsolete_writes(
+        &mut self,
+        run: &mut Evidence<'_>,
+        obsolete: &Obsolete,
+        states: &BTreeMap<usize, Siblings>,
+        undone: &BTreeSet<WriteId>,
+    ) {
+        let truth = run.clients.truth();
+        let mut history = run.oracle.with_known_outcomes(run.clients.history(), undone);
+        run.clients.pending_writes().for_each(|write| history.record(write));
+        history.retain(|write| truth.key_of(write.id).is_some_and(|key| states.contains_key(&key)));
+        let copy =
+            |state| vec![Copy { node: "all nodes".into(), versions: truth.of_siblings(state).collect() }];
+        let copies: Copies =
+            states.iter().map(|(key, state)| (run.clients.keys()[*key].to_string(), copy(state))).collect();
+        let mut lost = run.check_history(&history, &copies).lost;
+        lost.retain(|lost| truth.is_obsolete(lost.write.id, obsolete));
+        history.retain(|write| truth.is_obsolete(write.id, obsolete));
+        run.oracle.count_cases(&history);
+        self.acked_writes += history.acked().count() as u64;
+        self.deletes +=
+            history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked).count() as u64;
+        run.note_lost(&lost);
+        self.lost.count += lost.len() as u64;
+        self.lost.examples.extend(lost.into_iter().map(|lost| lost.why));
+        self.lost.examples.truncate(Violations::EXAMPLES_MAX);
+    }
+}
+
+fn has_begun(requests_begun: &[u64], request: RequestId) -> bool {
+    let id = if request.is_anonymous() { request.0 ^ RequestId::anonymous(0).0 } else { request.0 };
+    requests_begun.get((id >> 64) as usize).is_some_and(|begun| id as u64 <= *begun)
+}
+
+/// Returns the cases, violations and exemptions that are in `whole` but not in `part`.
+fn difference(whole: &Judgement, part: &Judgement) -> Judgement {
+    let mut rest = Judgement::default();
+    rest.violations
+        .extend(whole.violations.iter().filter(|violation| !part.violations.contains(violation)).cloned());
+    for ((guarantee, whole), part) in whole.guarantees.iter().zip(part.guarantees.values()) {
+        let examples =
+            whole.examples().iter().filter(|example| !part.examples().contains(example)).cloned().collect();
+        let violations = Violations { count: whole.violations().saturating_sub(part.violations()), examples };
+        let ruling: Ruling = violations.ruling(whole.cases().saturating_sub(part.cases()), "");
+        rest.guarantees.insert(*guarantee, ruling);
+    }
+    for (reason, cases) in &whole.skipped {
+        rest.skip(*reason, cases.saturating_sub(part.skipped.get(reason).copied().unwrap_or(0)));
+    }
+    for (exemption, uses) in &whole.exemptions {
+        rest.exempt(*exemption, uses.saturating_sub(part.exemptions.get(exemption).copied().unwrap_or(0)));
+    }
+    rest
+}

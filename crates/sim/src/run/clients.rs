@@ -1,0 +1,286 @@
+//! Delivery of client requests and listings to the nodes, and of their responses to the clients.
+
+pub mod application;
+pub(crate) mod calls;
+mod failures;
+pub(super) mod listings;
+
+use cartwheel_core::id::CallId;
+use cartwheel_core::internal::Input;
+use cartwheel_core::listing::{ListingOp, ListingRequest};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest};
+
+use self::calls::{Call, call_expires_ns};
+use super::Simulator;
+use crate::report::Feature;
+use crate::scenario::Span;
+use crate::scenario::counter::Counter;
+use crate::util::node_index::NodeIndex;
+use crate::workload::{AttemptFailure, NextStep, OutgoingRequest};
+use crate::world::agenda::Event;
+use crate::world::agenda::event_seeds::{EventPlace, Subject};
+
+impl Simulator<'_> {
+    pub fn begin_visit(&mut self, client: usize) {
+        let now_ns = self.agenda.now();
+        match (self.agenda.is_fault_phase() || self.clients.has_late_visit(client, now_ns), &self.host) {
+            (true, Some(_)) => self.begin_application_visit(client),
+            (true, None) => {
+                if self.clients.is_ring_due(now_ns) {
+                    self.clients.learn_ring(&self.nodes.latest_ring());
+                }
+                let request = self.clients.begin(client, now_ns);
+                self.send_request(client, request);
+            }
+            (false, Some(_)) => {}
+            (false, None) => {
+                self.clients.end_visits(client, now_ns, &mut |row| self.audience.emit_operation(|| row));
+            }
+        }
+    }
+
+    pub fn send_request(&mut self, client: usize, ask: OutgoingRequest) -> CallId {
+        let call = self.calls.next_id();
+        let node = NodeIndex::from_position(ask.node);
+        let seed = self.agenda.seed(EventPlace::Request { node }, Subject::key(&ask.key));
+        let [distance, _] = self.network.sites.round_trip(client, ask.node);
+        let arrives_ns = self.agenda.now()
+            + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
+        // An application's client has its own timeouts.
+        let from_ns =
+            if self.host.is_some() { arrives_ns.max(self.scenario.duration.ns()) } else { arrives_ns };
+        let expires_ns = call_expires_ns(self.scenario, from_ns, ask.timeout);
+        self.calls.insert(
+            call,
+            Call {
+                client,
+                node,
+                key: ask.key.clone(),
+                needs: None,
+                ring: None,
+                is_get: matches!(ask.op, ClientOp::Get(_)),
+                sent_ns: self.agenda.now(),
+                concurrent: self.calls.count(),
+                has_reached_node: false,
+                is_not_applied: false,
+                expires_ns,
+                seed,
+            },
+        );
+        let timeout = ask.timeout.map(Span::duration);
+        let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout };
+        self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));
+        if let Some(after) = ask.crash_after {
+            self.agenda.schedule(after.ns(), Event::ClientCrash { call });
+        }
+        if let [true, _] = self.network.cuts_off(client, node) {
+            self.lose_client_message(call, expires_ns);
+            return call;
+        }
+        self.agenda.schedule_at(arrives_ns, Event::Request { node, request: Box::new(request) });
+        if self.nodes[node].downtime.paused_until_ns > self.agenda.now() {
+            self.agenda.schedule_at(expires_ns, Event::ClientTimeout { call });
+        }
+        call
+    }
+
+    pub fn on_request(&mut self, node: NodeIndex, request: ClientRequest) {
+        if self.nodes[node].node.is_none() {
+            return self.break_connection(request.call);
+        }
+        // After a pause, a real node checks whether the client of a write has disconnected.
+        let is_abandoned = self.nodes[node].downtime.paused_until_ns == self.agenda.now()
+            && self.calls.get(request.call).is_none()
+            && !self.ledger.awaits(request.call);
+        if is_abandoned && !matches!(request.op, ClientOp::Get(_)) {
+            return;
+        }
+        if let Some(call) = self.calls.get_mut(request.call) {
+            call.has_reached_node = true;
+        }
+        self.note_demand(node, &request);
+        self.nodes[node]
+            .status()
+            .into_iter()
+            .for_each(|status| self.meter.features.on_request(status, &request));
+        self.nodes[node].client_requests += u64::from(self.clients.is_measuring(self.agenda.now()));
+        let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
+        if is_ledger_get || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
+            self.handle(node, Input::GetForWrite(request));
+        } else {
+            self.handle(node, Input::Client(request));
+        }
+    }
+
+    /// Sends the response to `call`. `None` breaks the connection instead, which also takes time to reach the
+    /// client.
+    pub fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
+        self.meter.features.on_response(call, matches!(result, Some(Ok(_))));
+        if self.ledger.awaits(call) {
+            return self.ledger.on_response(call, result);
+        }
+        let Some(&Call { seed, client, node, expires_ns, .. }) = self.calls.get(call) else {
+            self.rest.pace.on_response(self.agenda.now(), call, matches!(result, Some(Ok(_))));
+            return self.rest.final_reads.on_response(self.agenda.now(), &mut self.clients, call, result);
+        };
+        let seed = self.agenda.reply_seed(seed, u8::from(result.is_some()));
+        if let [_, true] = self.network.cuts_off(client, node) {
+            return self.lose_client_message(call, expires_ns);
+        }
+        let [_, distance] = self.network.sites.round_trip(client, node.position());
+        let at = self.agenda.now()
+            + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
+        self.agenda.schedule_at(at, Event::Response { call, result });
+    }
+
+    pub fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
+        self.record(|recorder, snapshot| recorder.record_response(snapshot, call, result.as_ref()));
+        let id = call;
+        let Some(call @ Call { client, has_reached_node, .. }) = self.calls.remove(id) else { return };
+        if self.host.is_some() {
+            return self.end_application_call(id, &call, AttemptFailure::of(result, has_reached_node), false);
+        }
+        match &result {
+            Some(Ok(_)) => self.note_success(&call),
+            Some(Err(error)) => self.note_failure(&call, Some(error)),
+            None if has_reached_node => {
+                self.note_abandoned_attempt(client);
+                self.note_failure(&call, None);
+            }
+            None => {}
+        }
+        if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
+            self.meter.timeline.record_request(self.agenda.now(), self.agenda.now() - began);
+        }
+        if call.is_not_applied && result.is_some() {
+            self.clients.note_not_applied(client);
+        }
+        let next = self.clients.on_response(client, self.agenda.now(), result, has_reached_node);
+        self.schedule_client(client, next);
+    }
+
+    pub fn schedule_client(&mut self, client: usize, next: NextStep) {
+        self.measure_finished_request();
+        match next {
+            NextStep::Ask(ask) => match self.clients.take_backoff_ns(client) {
+                0 => _ = self.send_request(client, ask),
+                pause => self.agenda.schedule(pause, Event::ClientRestart { client }),
+            },
+            NextStep::Think(pause) => self.agenda.schedule(pause, Event::Visit { client }),
+            NextStep::Rest => {}
+        }
+    }
+
+    /// Breaks the connection of `call`, whose node is down.
+    pub fn break_connection(&mut self, call: CallId) {
+        self.record(|recorder, snapshot| recorder.record_broken_connection(snapshot, call));
+        self.respond(call, None);
+    }
+
+    /// Drops a message between a client and a node. The client does not notice, and waits for its attempt to
+    /// time out. If that timeout is long, it fails one default timeout after all faults have ended, like a
+    /// connection whose packets were lost.
+    fn lose_client_message(&mut self, call: CallId, expires_ns: u64) {
+        self.record(|recorder, _| recorder.record_lost_client_message(call));
+        self.meter.count(Counter::ClientMessagesLost);
+        let latest_ns = call_expires_ns(self.scenario, self.scenario.duration.ns(), None);
+        self.agenda
+            .schedule_at(expires_ns.min(latest_ns).max(self.agenda.now()), Event::ClientTimeout { call });
+    }
+
+    /// Crashes the client of `call`, which retries the request after it restarts.
+    pub fn crash_client(&mut self, call: CallId) {
+        let Some(client) = self.abandon_call(call) else { return };
+        self.record(|recorder, snapshot| recorder.record_client_crash(snapshot, call));
+        let downtime = self.clients.on_crash(client);
+        self.agenda.schedule(downtime, Event::ClientRestart { client });
+    }
+
+    /// Removes a call whose client has stopped waiting. Its node may still be working on it.
+    fn abandon_call(&mut self, call: CallId) -> Option<usize> {
+        let Call { client, .. } = self.calls.remove(call)?;
+        self.note_abandoned_attempt(client);
+        Some(client)
+    }
+
+    fn note_abandoned_attempt(&mut self, client: usize) {
+        let timeout_ns = self.clients.ask(client).timeout.map_or(0, Span::ns);
+        self.checkpoints.note_abandoned_attempt(timeout_ns);
+    }
+
+    /// Times out an attempt, unless the client has received the response. The node may still execute the
+    /// request, but the client ignores the response.
+    pub fn expire_call(&mut self, call: CallId) {
+        if self.host.is_some() {
+            let Some(running) = self.calls.remove(call) else { return };
+            self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
+            return self.end_application_call(call, &running, Err(AttemptFailure::Disconnected), true);
+        }
+        let Some(client) = self.abandon_call(call) else { return };
+        self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
+        let timeout = ClientError::Timeout { needed: 1, got: 0 };
+        let next = self.clients.on_response(client, self.agenda.now(), Some(Err(timeout)), true);
+        self.schedule_client(client, next);
+    }
+
+    fn measure_finished_request(&mut self) {
+        let Some(request) = self.clients.finished.take() else { return };
+        let staleness = self.meter.measure_request(&mut self.clients, &self.oracle, &request);
+        let missed = staleness.and_then(|staleness| staleness.oldest);
+        self.oracle.request_samples.add(
+            &self.scenario.expect,
+            &self.clients,
+            (self.agenda.now(), &request),
+            missed,
+        );
+        self.audience.emit_operation(|| self.clients.row(self.agenda.now(), &request, staleness));
+    }
+
+    /// Starts the next listing of the fault phase, and schedules the one after it.
+    pub fn begin_regular_listing(&mut self) {
+        let Some(spec) = self.scenario.listing else { return };
+        if !self.agenda.is_fault_phase() {
+            return;
+        }
+        self.agenda.schedule(spec.every.ns(), Event::BeginListing);
+        let number = self.calls.listings.begun();
+        let nodes = u64::from(self.scenario.cluster.nodes);
+        let call = self.calls.next_id();
+        self.begin_listing(call, NodeIndex::new((number % nodes) as u32), number / nodes);
+    }
+
+    /// Requests the next part of a listing, unless the node has restarted.
+    pub fn continue_listing(&mut self, node: NodeIndex, start: u32, call: CallId) {
+        if self.nodes[node].starts == start {
+            self.handle(node, Input::Coverage(ListingRequest { call, op: ListingOp::Next }));
+        }
+    }
+
+    /// Starts the next listing of the final round, if none is running. Returns whether the final round is
+    /// complete.
+    pub fn finish_listings(&mut self) -> bool {
+        if self.scenario.listing.is_none() {
+            return true;
+        }
+        let Some(number) = self.calls.listings.next_final(self.scenario) else {
+            return self.calls.listings.are_complete();
+        };
+        let nodes = self.nodes.serving();
+        if let Some(node) = nodes.get(number as usize % nodes.len().max(1)) {
+            // The node may reply immediately, so register the call first.
+            let call = self.calls.next_id();
+            self.calls.listings.set_final_call(call);
+            self.begin_listing(call, *node, number);
+        }
+        false
+    }
+
+    pub fn begin_listing(&mut self, call: CallId, node: NodeIndex, number: u64) {
+        if let Some(request) =
+            self.calls.listings.begin(&self.nodes, call, node, listings::query(self.scenario, number))
+        {
+            self.meter.features.note(Feature::Listing);
+            self.handle(node, Input::Coverage(request));
+        }
+    }
+}

@@ -1,0 +1,414 @@
+//! Support for replacing a scenario's workload with an application's visits. `cartwheel-app` is built on
+//! this.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cartwheel_core::datatype::Op;
+use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::internal::Input;
+use cartwheel_core::listing::{Entry, Indexer, Listing, ListingOp, ListingReply, ListingRequest};
+use cartwheel_core::version::Siblings;
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Key, Status};
+
+use super::calls::Call;
+use crate::report::Report;
+use crate::run::Simulator;
+use crate::run::observers::Observers;
+use crate::scenario::file::Scenario;
+use crate::scenario::{AppVisit, Span};
+pub use crate::trace::operation_in_words;
+use crate::util::node_index::NodeIndex;
+pub use crate::workload::AttemptFailure;
+pub use crate::workload::application::AppInput;
+pub use crate::workload::application::Ticket;
+use crate::workload::{AppAttempt, OutgoingRequest};
+use crate::world::agenda::Event;
+use crate::world::agenda::event_seeds::{EventPlace, Subject};
+use crate::world::clock::EPOCH_US;
+
+/// The true wall-clock time at the start of every run, in nanoseconds since 1970.
+pub const EPOCH_NS: u64 = EPOCH_US as u64 * 1_000;
+
+pub trait Application {
+    /// Returns the names of the visits. The simulator picks one at random each time.
+    fn visits(&self) -> &[String];
+
+    /// Returns the function that extracts the index entries of a value.
+    fn indexer(&self) -> Indexer;
+
+    /// Returns whether the application is busy. The settling period starts only once it is idle, so it must
+    /// bound its visits itself.
+    fn is_busy(&self) -> bool;
+
+    fn handle(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput);
+}
+
+/// The state of the path between a client and a node, with its round-trip time in nanoseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Link {
+    Open(u64),
+    /// The node is down.
+    Refused(u64),
+    Cut,
+}
+
+/// Runs `application` against the cluster and faults of `scenario`, which must come from
+/// [`Scenario::for_application`]. Returns the report, and an explicit scenario that lists all visits and
+/// faults of the run.
+pub fn run<'a>(
+    scenario: &'a Scenario,
+    seed: u64,
+    application: &'a mut dyn Application,
+    observers: Observers<'a>,
+) -> (Report, Scenario) {
+    let mut simulator = Simulator::new(scenario, seed, observers);
+    simulator.clients.serve_application();
+    simulator.nodes.repairs_only_n_val = !scenario.cluster.anti_entropy;
+    simulator.oracle.serve_application(application.indexer());
+    let indexer = application.indexer();
+    let mut listed = BTreeMap::<_, Vec<_>>::new();
+    for visit in &scenario.app_visit {
+        listed.entry(visit.client as usize - 1).or_default().push(visit.clone());
+    }
+    listed.values_mut().for_each(|visits| visits.sort_by_key(|visit| std::cmp::Reverse(visit.at)));
+    simulator.host = Some(Box::new(Host {
+        application: Some(application),
+        indexer,
+        listed,
+        visits: Vec::new(),
+        attempts: BTreeMap::new(),
+        gets_for_write: BTreeSet::new(),
+        calls: BTreeMap::new(),
+        not_applied: BTreeSet::new(),
+        entries: BTreeMap::new(),
+        last_input_ns: 0,
+        has_converged: false,
+    }));
+    simulator.run();
+    let fault = simulator.faults.spelled_out(scenario);
+    let app_visit = std::mem::take(&mut simulator.host().visits);
+    let Simulator { oracle, clients, faults, .. } = &mut simulator;
+    oracle.check_change_logs(clients.final_states(), &faults.undone_periods());
+    clients.complete_application_writes(&oracle.data_types.destroyed, |key| oracle.has_expired(key));
+    (
+        simulator.finish(seed),
+        Scenario { seed: Some(seed), app_visit, fault, nemesis: None, ..scenario.clone() },
+    )
+}
+
+/// The simulator's side of an application.
+pub(crate) struct Host<'a> {
+    /// `None` while the application is handling an input.
+    application: Option<&'a mut dyn Application>,
+    pub indexer: Indexer,
+    /// The remaining visits of each client in reverse order, if the scenario lists them.
+    listed: BTreeMap<usize, Vec<AppVisit>>,
+    visits: Vec<AppVisit>,
+    attempts: BTreeMap<CallId, (Ticket, AppAttempt)>,
+    /// The in-flight calls that their node receives as `Input::GetForWrite`.
+    pub gets_for_write: BTreeSet<CallId>,
+    not_applied: BTreeSet<Ticket>,
+    /// The listings and property changes in progress, each with its node and that node's start count.
+    calls: BTreeMap<CallId, (Ticket, NodeIndex, u32)>,
+    entries: BTreeMap<CallId, Vec<Entry>>,
+    last_input_ns: u64,
+    has_converged: bool,
+}
+
+/// An application's handle to the run. Clients and nodes are numbered from 0. All results arrive later, as an
+/// [`AppInput`].
+pub struct Cluster<'s, 'a>(&'s mut Simulator<'a>);
+
+impl Cluster<'_, '_> {
+    pub fn now_ns(&self) -> u64 {
+        self.0.agenda.now()
+    }
+
+    pub fn may_begin_visits(&self) -> bool {
+        self.0.agenda.is_fault_phase()
+    }
+
+    /// Returns `None` while the node is down.
+    pub fn status(&self, node: u32) -> Option<Status<'_>> {
+        self.0.nodes[NodeIndex::new(node)].status()
+    }
+
+    /// Returns whether all running members are serving requests, and agree on the bucket types and
+    /// properties.
+    pub fn is_ready(&self) -> bool {
+        let mut founders = (0..self.0.scenario.cluster.nodes).filter_map(|node| self.status(node));
+        founders.all(|status| status.serves()) && self.0.nodes.cluster_states_agree()
+    }
+
+    /// Returns whether this bucket type is active on any running node.
+    pub fn has_type(&self, name: &[u8]) -> bool {
+        self.0
+            .nodes
+            .iter()
+            .any(|process| process.status().is_some_and(|status| status.cluster().has_type(name)))
+    }
+
+    /// Schedules a client's next visit.
+    pub fn resume(&mut self, client: usize) {
+        let now = self.0.agenda.now();
+        let simulator = &mut *self.0;
+        let pause = if simulator.scenario.app_visit.is_empty() {
+            let Some(pause) = simulator.clients.draw_pause(client, now) else { return };
+            pause
+        } else {
+            let Some(visit) = simulator.host().listed.get(&client).and_then(|visits| visits.last()) else {
+                return;
+            };
+            visit.at.ns().saturating_sub(now)
+        };
+        simulator.agenda.schedule(pause, Event::Visit { client });
+    }
+
+    pub fn count_visit(&mut self, has_succeeded: bool) {
+        self.0.clients.count_visit(has_succeeded);
+    }
+
+    pub fn wake(&mut self, ticket: Ticket, after_ns: u64) {
+        self.0.notify_application(after_ns, AppInput::Woken(ticket));
+    }
+
+    /// Pauses all nodes, so that the time until `until_ns` passes without their background events.
+    #[doc(hidden)]
+    pub fn pause_until(&mut self, until_ns: u64) {
+        let Simulator { nodes, oracle, agenda, .. } = &mut *self.0;
+        for node in nodes.indexes() {
+            nodes[node].downtime.paused_until_ns = until_ns;
+            oracle.node_outages.on_pause(agenda.now(), node, until_ns);
+        }
+    }
+
+    /// Returns the requests of the data type updates that `state` reflects.
+    #[doc(hidden)]
+    pub fn updates_in(&self, key: &Key, state: &Siblings) -> Vec<RequestId> {
+        self.0.oracle.updates_in(key, state)
+    }
+
+    /// Returns whether any disk holds the effect of a write.
+    #[doc(hidden)]
+    pub fn holds(&self, key: &Key, request: RequestId) -> bool {
+        self.0.nodes.iter().map(|process| process.disk.read(key)).any(|state| {
+            state.versions().iter().any(|version| version.request == request)
+                || self.updates_in(key, state).contains(&request)
+        })
+    }
+
+    pub fn link(&mut self, client: usize, node: u32) -> Link {
+        let node = NodeIndex::new(node);
+        let simulator = &mut *self.0;
+        if simulator.network.cuts_off(client, node).contains(&true) {
+            return Link::Cut;
+        }
+        let seed = simulator.agenda.seed(EventPlace::Request { node }, Subject::number(0));
+        let latency = simulator.scenario.network.client_latency();
+        let mut draws = seed.draws();
+        let distances = simulator.network.sites.round_trip(client, node.position());
+        let round_trip_ns = distances.map(|distance| latency.sample_with(distance, &mut draws)).iter().sum();
+        let process = &simulator.nodes[node];
+        match process.node {
+            Some(_) => Link::Open(
+                round_trip_ns + process.downtime.paused_until_ns.saturating_sub(simulator.agenda.now()),
+            ),
+            None => Link::Refused(round_trip_ns),
+        }
+    }
+
+    /// Sends one attempt of a request. Returns an ID for [`abandon`](Self::abandon).
+    pub fn execute(
+        &mut self,
+        ticket: Ticket,
+        (client, node): (usize, u32),
+        (request, key, op): (RequestId, Key, ClientOp),
+        timeout: Option<Duration>,
+    ) -> CallId {
+        let simulator = &mut *self.0;
+        let timeout =
+            timeout.map(|duration| Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)));
+        let sent = OutgoingRequest { node: node as usize, request, key, op, crash_after: None, timeout };
+        let attempt = simulator.clients.begin_application_attempt(client, simulator.agenda.now(), sent);
+        let call = simulator.send_request(client, attempt.request.clone());
+        simulator.host().attempts.insert(call, (ticket, attempt));
+        call
+    }
+
+    /// Like [`execute`](Self::execute), for a [get on which a write
+    /// depends](cartwheel_core::internal::Input::GetForWrite).
+    pub fn get_for_write(
+        &mut self,
+        ticket: Ticket,
+        ends: (usize, u32),
+        get: (RequestId, Key, ClientOp),
+        timeout: Option<Duration>,
+    ) -> CallId {
+        let call = self.execute(ticket, ends, get, timeout);
+        self.0.host().gets_for_write.insert(call);
+        call
+    }
+
+    /// Returns, once, whether the node has said that the failed attempt with this ticket has had no effect.
+    #[doc(hidden)]
+    pub fn take_not_applied(&mut self, ticket: Ticket) -> bool {
+        self.0.host().not_applied.remove(&ticket)
+    }
+
+    /// Stops waiting for the response to `call`. The node may still execute the request.
+    pub fn abandon(&mut self, call: CallId) {
+        self.0.expire_call(call);
+    }
+
+    /// Starts a listing. No result arrives if the node stops in the meantime.
+    pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing) {
+        let node = NodeIndex::new(node);
+        let call = self.begin_call(ticket, node);
+        let op = ListingOp::Begin(Box::new(listing));
+        self.0.handle(node, Input::Coverage(ListingRequest { call, op }));
+    }
+
+    /// Sends an admin request. No result arrives if the node stops in the meantime.
+    pub fn change(&mut self, ticket: Ticket, node: u32, op: AdminOp) {
+        let node = NodeIndex::new(node);
+        let call = self.begin_call(ticket, node);
+        self.0.handle(node, Input::Admin(AdminRequest { call, op }));
+    }
+
+    fn begin_call(&mut self, ticket: Ticket, node: NodeIndex) -> CallId {
+        let call = self.0.calls.next_id();
+        let start = self.0.nodes[node].starts;
+        self.0.host().calls.insert(call, (ticket, node, start));
+        call
+    }
+}
+
+/// Returns whether `op` is unconditional. Only such a write must succeed whenever W nodes are reachable,
+/// because any other may have to read first.
+fn is_unconditional(op: &ClientOp) -> bool {
+    match op {
+        ClientOp::Put { options, .. } => options.condition.is_none(),
+        ClientOp::Update { op: Op::Set(op), context, .. } => context.is_some() || op.removes.is_empty(),
+        ClientOp::Update { op: Op::Map(_), context, .. } => context.is_some(),
+        ClientOp::Update { .. } | ClientOp::Merge { .. } | ClientOp::Get(_) => true,
+    }
+}
+
+impl<'a> Simulator<'a> {
+    fn host(&mut self) -> &mut Host<'a> {
+        self.host.as_mut().expect("the run has an application")
+    }
+
+    pub fn notify_application(&mut self, after_ns: u64, input: AppInput) {
+        self.agenda.schedule(after_ns, Event::Application(Box::new(input)));
+    }
+
+    pub fn run_application(&mut self, input: AppInput) {
+        self.host().last_input_ns = self.agenda.now();
+        let application =
+            self.host().application.take().expect("the application is not handling another input");
+        application.handle(&mut Cluster(self), input);
+        self.host().application = Some(application);
+    }
+
+    pub fn is_application_busy(&self) -> bool {
+        self.host
+            .as_ref()
+            .and_then(|host| host.application.as_ref())
+            .is_some_and(|application| application.is_busy())
+    }
+
+    /// Returns whether the cluster still has time to settle at `at_ns`, because the application was recently
+    /// active.
+    pub fn has_application_delayed_settling(&self, at_ns: u64) -> bool {
+        let is_recent = |host: &Host<'_>| at_ns <= host.last_input_ns + self.scenario.settle.ns();
+        self.is_application_busy() || self.host.as_deref().is_some_and(is_recent)
+    }
+
+    /// Notifies the application of convergence, once. Returns `true` if it had already been notified, because
+    /// the final reads must follow its last writes.
+    pub fn finish_application(&mut self) -> bool {
+        let is_new = self.host.as_mut().is_some_and(|host| !std::mem::replace(&mut host.has_converged, true));
+        if is_new {
+            self.run_application(AppInput::Converged);
+        }
+        !is_new
+    }
+
+    pub fn begin_application_visit(&mut self, client: usize) {
+        let at = Span::from_ns(self.agenda.now());
+        let listed = self.host().listed.get_mut(&client).and_then(Vec::pop);
+        let visit = listed.map(|visit| AppVisit { at, ..visit }).unwrap_or_else(|| {
+            let drawn = self.clients.draw(client);
+            let host = self.host();
+            let names = host.application.as_ref().map_or(&[][..], |application| application.visits());
+            let name = names[(drawn >> 32) as usize % names.len()].clone();
+            AppVisit {
+                at,
+                client: client as u32 + 1,
+                name,
+                id: host.visits.len() as u64 + 1,
+                seed: drawn as u32,
+                pause: None,
+                pause_after: None,
+            }
+        });
+        self.host().visits.push(visit.clone());
+        self.run_application(AppInput::Visit(visit));
+    }
+
+    /// Reports the result of `call`, which was just removed from the running calls.
+    pub fn end_application_call(
+        &mut self,
+        id: CallId,
+        call: &Call,
+        result: Result<Answer, AttemptFailure>,
+        is_abandoned: bool,
+    ) {
+        let Some((ticket, mut attempt)) = self.host().attempts.remove(&id) else { return };
+        if call.is_not_applied && !is_abandoned && matches!(result, Err(AttemptFailure::Error(_))) {
+            attempt.is_not_applied = true;
+            self.host().not_applied.insert(ticket);
+        }
+        let failure = match &result {
+            _ if call.is_get || !is_unconditional(&attempt.request.op) => None,
+            Err(AttemptFailure::Error(
+                ClientError::Invalid(_) | ClientError::NoType | ClientError::Refused(_),
+            )) => None,
+            Err(AttemptFailure::Error(error)) => self.failure_of(call, &attempt.request, Some(error)),
+            Err(AttemptFailure::Disconnected) if !is_abandoned => {
+                self.failure_of(call, &attempt.request, None)
+            }
+            _ => None,
+        };
+        if result.is_ok() {
+            self.meter.timeline.record_request(self.agenda.now(), self.agenda.now() - attempt.began_ns);
+        }
+        self.clients.end_application_attempt(attempt, self.agenda.now(), result.as_ref(), failure);
+        self.measure_finished_request();
+        self.notify_application(0, AppInput::Executed(ticket, result));
+    }
+
+    pub fn on_application_listing(&mut self, reply: &ListingReply) {
+        let (Some(host), call) = (&mut self.host, reply.call) else { return };
+        let Some(&(ticket, node, start)) = host.calls.get(&call) else { return };
+        let mut entries = host.entries.remove(&call).unwrap_or_default();
+        if let Ok(part) = &reply.result {
+            entries.extend(part.entries.iter().cloned());
+            if !part.is_last {
+                host.entries.insert(call, entries);
+                return self.agenda.schedule(0, Event::ContinueListing { node, start, call });
+            }
+        }
+        host.calls.remove(&call);
+        let result = reply.result.as_ref().map(|_| entries).map_err(Clone::clone);
+        self.notify_application(0, AppInput::Listed(ticket, result));
+    }
+
+    pub fn on_application_change(&mut self, reply: &AdminReply) {
+        if let Some((ticket, ..)) = self.host.as_mut().and_then(|host| host.calls.remove(&reply.call)) {
+            self.notify_application(0, AppInput::Changed(ticket, reply.result.clone().map(drop)));
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Simulated clients that list all keys of a bucket, or all buckets. During the fault phase, listings start
+//! at regular intervals. Once the cluster has converged, everything is listed one last time.
+//! `oracle/listing.rs` checks the results.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cartwheel_core::Key;
+use cartwheel_core::id::CallId;
+use cartwheel_core::listing::{Entry, Listing, ListingOp, ListingReply, ListingRequest, Part, Query, Span};
+
+use crate::run::ending::final_reads::FinalReads;
+use crate::run::observers::meter::Meter;
+use crate::run::operator::settings::bucket_of;
+use crate::scenario::counter::Counter;
+use crate::scenario::file::Scenario;
+use crate::util::node_index::NodeIndex;
+use crate::workload::Clients;
+use crate::workload::entries::PREFIX;
+use crate::world::agenda::{Agenda, Event};
+use crate::world::nodes::Nodes;
+
+/// How long a client takes to process one part of a listing.
+const PART_NS: u64 = 3_000_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Listings {
+    begun: u64,
+    /// An entry of the latest result, from which a later listing continues.
+    cursor: Option<Entry>,
+    /// The listings in progress, each with its node and that node's start count.
+    running: BTreeMap<CallId, (NodeIndex, u32)>,
+    /// The listings after convergence, or `None` until the cluster has converged.
+    final_round: Option<FinalRound>,
+}
+
+/// The final round, which lists each bucket and the buckets themselves, retrying each listing until it
+/// succeeds.
+#[derive(Debug, Default)]
+struct FinalRound {
+    /// The numbers of the listings that have not succeeded yet.
+    remaining: Vec<u64>,
+    call: Option<CallId>,
+    /// The names that the running listing has returned so far.
+    names: BTreeSet<Bytes>,
+    /// The node and the names of each successful listing, by its number.
+    results: BTreeMap<u64, (NodeIndex, BTreeSet<Bytes>)>,
+}
+
+impl Listings {
+    pub fn begun(&self) -> u64 {
+        self.begun
+    }
+
+    /// Registers a listing and returns its request, or `None` if the node is down.
+    pub fn begin(
+        &mut self,
+        nodes: &Nodes,
+        call: CallId,
+        node: NodeIndex,
+        query: Query,
+    ) -> Option<ListingRequest> {
+        self.begun += 1;
+        nodes[node].node.as_ref()?;
+        self.running.insert(call, (node, nodes[node].starts));
+        let mut listing = Listing { query, after: None, limit: None, timeout: None };
+        // Two listings in five ask for a page. The final ones are compared with all keys.
+        if self.final_round.is_none() && self.begun % 5 >= 3 {
+            listing.after.clone_from(&self.cursor);
+            listing.limit = Some(1 + self.begun as u32 % 7);
+        }
+        Some(ListingRequest { call, op: ListingOp::Begin(Box::new(listing)) })
+    }
+
+    pub fn on_reply(&mut self, agenda: &mut Agenda, meter: &mut Meter, reply: &ListingReply) {
+        let Some((node, start)) = self.running.get(&reply.call).copied() else { return };
+        if let (Some(round), Ok(part)) = (&mut self.final_round, &reply.result)
+            && round.call == Some(reply.call)
+        {
+            round.names.extend(part.entries.iter().map(|entry| entry.key.clone()));
+        }
+        if let Ok(Part { entries, .. }) = &reply.result
+            && entries.len() > 1
+        {
+            self.cursor = Some(entries[entries.len() / 3].clone());
+        }
+        match &reply.result {
+            Ok(Part { is_last: false, .. }) => {
+                agenda.schedule(PART_NS, Event::ContinueListing { node, start, call: reply.call });
+                return;
+            }
+            Ok(_) => meter.count(Counter::Listings),
+            Err(_) => meter.count(Counter::ListingsFailed),
+        }
+        self.running.remove(&reply.call);
+        if let Some(round) = self.final_round.as_mut().filter(|round| round.call == Some(reply.call)) {
+            round.call = None;
+            let names = std::mem::take(&mut round.names);
+            if let Some(number) = round.remaining.pop_if(|_| reply.result.is_ok()) {
+                round.results.insert(number, (node, names));
+            }
+        }
+    }
+
+    /// Returns the number of the next listing of the final round, unless one is running.
+    pub fn next_final(&mut self, scenario: &Scenario) -> Option<u64> {
+        let remaining = (0..queries(scenario)).collect();
+        let round = self.final_round.get_or_insert(FinalRound { remaining, ..FinalRound::default() });
+        round.remaining.last().copied().filter(|_| round.call.is_none())
+    }
+
+    pub fn set_final_call(&mut self, call: CallId) {
+        self.final_round.get_or_insert_default().call = Some(call);
+    }
+
+    pub fn are_complete(&self) -> bool {
+        self.final_round.as_ref().is_some_and(|round| round.remaining.is_empty())
+    }
+
+    /// Returns the key listings of the final round, each paired with what the final reads found.
+    pub fn final_listings(
+        &self,
+        scenario: &Scenario,
+        clients: &Clients,
+        reads: &FinalReads,
+    ) -> Vec<cartwheel_check::Listing> {
+        // A listing queries only one home per key, so it may differ from a get if no mechanism makes the
+        // homes converge.
+        let is_comparable = reads.are_complete() && scenario.cluster.converges();
+        let Some(round) = self.final_round.as_ref().filter(|_| is_comparable) else {
+            return Vec::new();
+        };
+        let keys = clients.keys();
+        let buckets = scenario.workload.buckets;
+        let compare = |(number, (node, names)): (&u64, &(NodeIndex, BTreeSet<Bytes>))| {
+            let of_bucket = (*number as usize..keys.len()).step_by(buckets as usize);
+            let (found, deleted): (Vec<usize>, Vec<usize>) = of_bucket
+                .filter(|key| clients.log.is_written(*key))
+                .partition(|key| reads.found.contains(key));
+            let bucket = keys[*number as usize].bucket();
+            cartwheel_check::Listing {
+                node: node.number(),
+                listed: names
+                    .iter()
+                    .filter(|name| !name.starts_with(PREFIX.as_bytes()))
+                    .map(|name| Key::new(bucket, name).to_string())
+                    .collect(),
+                found: found.into_iter().map(|key| keys[key].to_string()).collect(),
+                deleted: deleted.len() as u64,
+            }
+        };
+        round.results.range(..u64::from(buckets)).map(compare).collect()
+    }
+}
+
+/// Returns the query for listing `number`. The queries cycle through the keys of each bucket, and then the
+/// buckets.
+pub fn query(scenario: &Scenario, number: u64) -> Query {
+    let number = number % queries(scenario);
+    if number == u64::from(scenario.workload.buckets) {
+        return Query::Buckets { bucket_type: Bytes::from_static(Key::DEFAULT_TYPE) };
+    }
+    Query::Keys { bucket: bucket_of(scenario, number as u32), span: Span::default() }
+}
+
+fn queries(scenario: &Scenario) -> u64 {
+    u64::from(scenario.workload.buckets) + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_indexed_by_their_write() {
+        let entry = (Bytes::from_static(b"write"), Bytes::from_static(b"12345678"));
+        assert_eq!(indexer(&Bytes::from_static(b"12345678 and more")), [entry]);
+        assert_eq!(indexer(&Bytes::from_static(b"short")), []);
+    }
+}

@@ -1,0 +1,326 @@
+//! The end of a run. Once the faults have ended, the cluster must converge: no work is pending, and the
+//! replicas agree. In the rest phase that follows, the nodes must find nothing to repair.
+//!
+//! The rest phase starts with the final reads. After those, the simulator keeps reading keys itself, without
+//! a client. In scenarios without anti-entropy it also does so before convergence, because only read repair
+//! can make the homes agree.
+
+pub(crate) mod final_reads;
+mod pace;
+mod pending_work;
+
+use std::time::Duration;
+
+use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::internal::Input;
+use cartwheel_core::read_policy::ReadPolicy;
+use cartwheel_core::{ClientOp, ClientRequest, Quorum, ReadOptions};
+
+use self::final_reads::FinalReads;
+use self::pace::Pace;
+use self::pending_work::{EXPIRING, STORAGE_REQUESTS, work_in_cluster};
+use super::Simulator;
+use crate::report::Report;
+use crate::run::verdict::promises;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::counted;
+use crate::world::agenda::Event;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The extra delay after a check that finds only storage requests pending. Nodes scan their disks at fixed
+/// intervals, for example for old tombstones, and every check could otherwise coincide with a scan.
+const CHECK_SHIFT: Duration = Duration::from_micros(1_700);
+
+/// The number of checks over which the simulator tries to read all keys, when only read repair can make the
+/// homes converge.
+const CHECKS_PER_PASS: u64 = 10;
+
+/// How long nodes may keep finding work after convergence and the last final read, not counting the rest
+/// period itself.
+const ACTIVITY_NS_MAX: u64 = 60_000_000_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct RestPhase {
+    /// When the cluster converged.
+    began_ns: Option<u64>,
+    has_drained: bool,
+    /// The total of the cluster's repairs at each extension of `settle`.
+    extensions: Vec<u64>,
+    is_over: bool,
+    reads: u64,
+    pub final_reads: FinalReads,
+    pub pace: Pace,
+}
+
+impl RestPhase {
+    /// Returns whether `settle` starts again, because the total of `repairs` has grown. Nodes that repair each
+    /// other forever must not keep the run from ending.
+    pub fn extends(&mut self, repairs: u64) -> bool {
+        const EXTENSIONS_MAX: usize = 100;
+        let extends = !self.has_begun()
+            && self.extensions.len() < EXTENSIONS_MAX
+            && self.extensions.last() < Some(&repairs);
+        self.extensions.extend(extends.then_some(repairs));
+        extends
+    }
+    pub fn is_over(&self) -> bool {
+        self.is_over
+    }
+
+    pub fn has_begun(&self) -> bool {
+        self.began_ns.is_some()
+    }
+
+    /// Returns whether the simulator has started reading keys. Clients have stopped by then, so all later
+    /// gets are its own.
+    pub fn has_read_keys(&self) -> bool {
+        self.reads > 0
+    }
+}
+
+impl Simulator<'_> {
+    /// Checks for convergence, and takes the next step towards ending the run.
+    pub fn check_convergence(&mut self) {
+        self.operate(|operator, console| {
+            operator.repeat_lost_removals(console);
+            None
+        });
+        let cluster = &self.scenario.cluster;
+        let needs_reads = cluster.read_repair && !cluster.anti_entropy;
+        let mut interval = CHECK_INTERVAL;
+        if self.meter.converged_ns.is_none() && self.clients.is_quiet() && self.all_keys_agree() {
+            self.meter.converged_ns = Some(self.agenda.now());
+        }
+        if self.rest.has_begun() {
+            self.continue_rest();
+        } else if self.pending_work().next().is_none() {
+            self.report_drained();
+            if self.homes_agree() && self.finish_application() && self.finish_listings() {
+                self.begin_rest();
+            } else if needs_reads {
+                self.read_keys(CHECKS_PER_PASS);
+            }
+        } else if needs_reads
+            && self.agenda.now() + self.scenario.settle.ns() / 2 > self.time_limit_ns()
+            && !self.homes_agree()
+        {
+            // Homes that disagree would keep their reapers busy forever.
+            self.read_keys(CHECKS_PER_PASS);
+        } else if self.pending_work().all(|work| work.ends_with(STORAGE_REQUESTS)) {
+            interval += CHECK_SHIFT;
+        }
+        if !self.rest.is_over {
+            self.agenda.schedule(interval.as_nanos() as u64, Event::CheckConvergence);
+        }
+    }
+
+    fn homes_agree(&self) -> bool {
+        !self.scenario.cluster.converges() || self.all_keys_agree()
+    }
+
+    fn all_keys_agree(&self) -> bool {
+        let ring = self.nodes.latest_ring();
+        let ledger = self.ledger.keys().filter(|_| self.scenario.cluster.anti_entropy);
+        self.clients.keys().iter().chain(ledger).all(|key| self.nodes.homes_agree_on(&ring, key))
+    }
+
+    /// Returns a short description of each piece of work that must finish before the cluster can converge.
+    fn pending_work(&self) -> impl Iterator<Item = String> {
+        let users = [
+            (
+                "clients are waiting",
+                self.clients.is_quiet() && self.ledger.is_quiet() && !self.is_application_busy(),
+            ),
+            ("operators are waiting", self.operator.is_idle()),
+        ];
+        let waiting = users.into_iter().filter(|(_, is_idle)| !is_idle).map(|(what, _)| what.to_owned());
+        let is_awaited = |work: &String| self.host.is_none() || !work.ends_with(EXPIRING);
+        waiting.chain(work_in_cluster(self.scenario, &self.agenda, &self.nodes).filter(is_awaited))
+    }
+
+    /// Notifies the oracles the first time that no work is pending.
+    fn report_drained(&mut self) {
+        if !std::mem::replace(&mut self.rest.has_drained, true) {
+            let ring = self.nodes.latest_ring();
+            self.inform(|oracle, snapshot| oracle.on_drained(snapshot, &ring));
+        }
+    }
+
+    /// Starts the rest phase. All homes must agree.
+    fn begin_rest(&mut self) {
+        self.rest.began_ns = Some(self.agenda.now());
+        self.oracle.rest.on_converged(self.agenda.now());
+        self.continue_rest();
+    }
+
+    /// Reads some keys, and ends the run once the final reads are done and the cluster has been idle long
+    /// enough, or at the time limit.
+    fn continue_rest(&mut self) {
+        let rest_ns = if self.scenario.cluster.converges() { self.scenario.rest.ns() } else { 0 };
+        // The run must not end while members are still gossiping a new cluster state.
+        let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.nodes.cluster_states_agree());
+        let since_ns = self.rest.began_ns.unwrap_or(0).max(self.rest.final_reads.last_ns);
+        let is_overdue = self.agenda.now() > since_ns + rest_ns + ACTIVITY_NS_MAX;
+        // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped
+        // one. With it, a final read may have dropped a sibling under last-write-wins, and only on the first
+        // `n_val` homes.
+        if may_end && !self.homes_agree() {
+            if !self.scenario.cluster.anti_entropy {
+                self.read_keys(CHECKS_PER_PASS);
+            }
+            may_end = false;
+        }
+        if !may_end || rest_ns == 0 {
+            self.rest.is_over = may_end || is_overdue;
+            return;
+        }
+        // Each key is read about twice during the phase, if the cluster is fast enough.
+        self.read_keys((rest_ns / 2 / CHECK_INTERVAL.as_nanos() as u64).max(1));
+        if is_overdue || self.agenda.now() >= self.oracle.rest.last_work_ns + rest_ns {
+            self.oracle.on_rest_over(self.agenda.now(), rest_ns);
+            self.rest.is_over = true;
+        }
+    }
+
+    /// Reads `1 / checks` of the keys. Each key is always read through the same node, like a client that
+    /// knows only one node.
+    fn read_keys(&mut self, checks: u64) {
+        let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
+        let count = (self.clients.keys().len() as u64).div_ceil(checks).min(allowance as u64);
+        let nodes = self.nodes.serving();
+        // Only a get that requires all homes is certain to query and repair them.
+        let repairs_all = self.scenario.read_policy() == ReadPolicy::AllAtOnce
+            && self.scenario.further.cluster.read_repair_chance.is_none();
+        let r = if repairs_all { Quorum::Default } else { Quorum::All };
+        for _ in 0..count {
+            let Some(key) = (self.rest.reads as usize).checked_rem(self.clients.keys().len()) else { return };
+            let Some(node) = nodes.get(key % nodes.len().max(1)).copied() else { return };
+            let call = self.calls.next_id();
+            self.read_key(call, node, key, ReadOptions { r, ..ReadOptions::default() });
+        }
+    }
+
+    fn read_key(&mut self, call: CallId, node: NodeIndex, key: usize, options: ReadOptions) {
+        self.rest.reads += 1;
+        self.rest.pace.begin(call);
+        // Client request IDs never get this high.
+        let request = RequestId(u128::MAX - u128::from(self.rest.reads));
+        let key = self.clients.keys()[key].clone();
+        let op = ClientOp::Get(options);
+        self.handle(node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
+    }
+
+    /// Starts more final reads, and returns whether all keys have been read.
+    fn continue_final_reads(&mut self) -> bool {
+        let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
+        let keys = self.rest.final_reads.next_keys(&self.clients, allowance);
+        let nodes = if keys.is_empty() { Vec::new() } else { self.nodes.serving() };
+        // If no mechanism makes the homes converge, the state of a key is only known by reading all of them.
+        let r = if self.scenario.cluster.converges() { Quorum::Default } else { Quorum::All };
+        for key in keys {
+            let call = self.calls.next_id();
+            let node = nodes.get(call.0 as usize % nodes.len().max(1)).copied().unwrap_or(NodeIndex::FIRST);
+            self.rest.final_reads.begin(call, key, node);
+            let options = ReadOptions { r, sloppy: false, notfound_ok: Some(true), ..ReadOptions::default() };
+            self.read_key(call, node, key, options);
+        }
+        self.rest.final_reads.are_complete()
+    }
+
+    /// Returns whether the cluster has converged, or the scenario's time limit is reached.
+    pub fn is_over(&self) -> bool {
+        // The rest phase has its own deadline, which can be after the time limit.
+        let is_time_up = self.agenda.stop_at_ns >= self.time_limit_ns() && !self.rest.has_begun();
+        self.rest.is_over || is_time_up || self.agenda.is_empty()
+    }
+
+    /// Returns the end time of the run, or the time at which it was stopped if it is not over.
+    pub fn end_ns(&self) -> u64 {
+        if self.rest.is_over {
+            self.agenda.now()
+        } else if self.is_over() {
+            self.time_limit_ns()
+        } else {
+            self.agenda.stop_at_ns
+        }
+    }
+
+    fn time_limit_ns(&self) -> u64 {
+        self.scenario.duration.ns() + self.scenario.settle.ns() * (1 + self.rest.extensions.len() as u64)
+    }
+
+    /// Sends the observers their remaining output, and checks the run.
+    pub fn finish(mut self, seed: u64) -> Report {
+        self.audience.emit_last_part(&self.agenda, self.end_ns());
+        self.audience.emit_results(self.scenario, seed, &self.clients, &self.faults);
+        let (gets, puts) = self.clients.requests();
+        let (checkpoints, mut evidence) = self.evidence();
+        let verdict = evidence.check_disks(checkpoints);
+        let violations = evidence.violations(&verdict);
+        let unfinished = self.unfinished();
+        let listings =
+            self.calls.listings.final_listings(self.scenario, &self.clients, &self.rest.final_reads);
+        let earlier = self.checkpoints.take_judgement(&self.rest.final_reads);
+        let mut judgement = self.evidence().1.judge_guarantees(listings);
+        if self.host.is_none() {
+            let log = std::mem::take(&mut self.oracle.facts.service.log);
+            judgement.add(&self.evidence().1.judge_service(&log));
+        }
+        judgement.add(&earlier);
+        judgement.violations.extend(violations);
+        let findings = &self.oracle.findings;
+        findings.exemptions.iter().for_each(|(exemption, uses)| judgement.exempt(*exemption, *uses));
+        findings.skipped.iter().for_each(|(reason, cases)| judgement.skip(*reason, *cases));
+        let counts = self.meter.take_counts();
+        let mut report = Report {
+            judgement,
+            build: crate::BUILD.into(),
+            missed_faults: self.faults.log.missed_faults(),
+            oracles: Promise::ALL
+                .iter()
+                .map(|promise| (promise.to_string(), findings.ruling(*promise)))
+                .collect(),
+            scenario: self.scenario.name.clone(),
+            seed,
+            flaw: self.bug.map(|bug| bug.to_string()),
+            simulated_ns: self.agenda.now(),
+            events: self.agenda.events(),
+            messages_sent: self.network.sent,
+            gets,
+            puts,
+            hints_left: self.nodes.hints_left(),
+            unfinished,
+            measurements: self.meter.measurements(self.scenario, &self.nodes, &self.network, &self.clients),
+            acked_writes: self.checkpoints.acked_writes,
+            lost_writes: self.checkpoints.lost.count,
+            lost: self.checkpoints.lost.examples,
+            ..self.meter.into_report(self.agenda.now())
+        };
+        report.set_counts(&counts);
+        report.set_violations(&promises(self.scenario, &self.oracle));
+        report.add_linearizability(self.scenario, &self.clients);
+        let mut report = report.judge(verdict, self.scenario, self.clients.keys().len() as u64);
+        report.acked_writes += report.measurements.acked_changes;
+        report
+    }
+
+    fn unfinished(&self) -> Vec<String> {
+        let unread = self.rest.final_reads.missing();
+        let unread = (unread > 0).then(|| format!("{} cannot be read", counted(unread, "key")));
+        let mut work: Vec<String> =
+            if self.rest.is_over { Vec::new() } else { self.pending_work().collect() };
+        if work.is_empty() && !self.rest.is_over && self.homes_agree() {
+            work.push("no check found the cluster idle, with all its listings done".into());
+        }
+        let ring = self.nodes.latest_ring();
+        let diverged = self
+            .ledger
+            .keys()
+            .filter(|key| self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key));
+        work.extend(diverged.map(|key| format!("the homes of {key} differ")).chain(unread));
+        work.extend(self.clients.file_error().map(str::to_owned));
+        work
+    }
+}

@@ -1,0 +1,153 @@
+//! Descriptions of the work that must finish before the cluster can converge.
+
+use std::collections::BTreeSet;
+use std::iter;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::Message;
+use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::{Key, Status};
+
+use crate::scenario::file::Scenario;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::{counted, seconds};
+use crate::world::agenda::{Agenda, Event};
+use crate::world::nodes::Nodes;
+use crate::world::nodes::process::Process;
+
+pub const STORAGE_REQUESTS: &str = "for its store";
+pub const EXPIRING: &str = "values that will expire, or retained tombstones";
+
+/// Describes the pending work lazily, because most callers only ask whether there is any.
+pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
+    let existing = nodes.indexed().filter(|(process, _)| process.exists);
+    let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, agenda, nodes, process, node));
+    // This check comes last, because it is the slowest.
+    let disagree = iter::once_with(|| nodes.cluster_states_agree())
+        .filter(|agree| !agree)
+        .map(|_| "nodes disagree on the cluster's state".to_owned());
+    of_nodes.chain(changes_in_flight(agenda, nodes)).chain(disagree)
+}
+
+/// Describes the in-flight messages that can still change data or membership. Their senders may have long
+/// forgotten them.
+fn changes_in_flight(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
+    let scheduled = agenda.iter().filter_map(|(due_ns, event)| {
+        let (what, to) = match event {
+            Event::Request { node, .. } => ("a client's request", *node),
+            Event::Deliver { from, to, message, .. } => (change_in(nodes, *from, *to, message)?, *to),
+            _ => return None,
+        };
+        let is_received = !nodes[to].is_gone();
+        is_received.then(|| format!("{what} is in flight to {to} until {}", seconds(due_ns)))
+    });
+    let on_links =
+        nodes.links.iter().flat_map(|links| links.messages()).filter_map(|((from, to), message)| {
+            let what = change_in(nodes, from, to, message).filter(|_| !nodes[to].is_gone())?;
+            Some(format!("{what} is on the link from {from} to {to}"))
+        });
+    scheduled.chain(on_links)
+}
+
+fn change_in(nodes: &Nodes, from: NodeIndex, to: NodeIndex, message: &Message) -> Option<&'static str> {
+    match message {
+        Message::Forward(_) => Some("a forwarded put"),
+        Message::Replica(ReplicaMessage::Write { .. }) => Some("the state of a key"),
+        Message::Reap(_) => Some("a message about tombstones"),
+        // A node ignores the state of a former member, which may keep sending it forever.
+        Message::Membership(MembershipMessage::State { .. })
+            if !nodes[to].status().is_some_and(|status| status.cluster().is_gone(from.id())) =>
+        {
+            Some("the state of the cluster")
+        }
+        _ => None,
+    }
+}
+
+/// Counts the running members that this member's failure detector still considers failed.
+fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
+    let is_live =
+        |node: &NodeId| status.cluster().is_active(*node) && !nodes[NodeIndex::from_id(*node)].is_gone();
+    let failed: BTreeSet<NodeId> =
+        status.suspected().into_iter().chain(status.down()).filter(is_live).collect();
+    if is_live(&status.node()) { failed.len() } else { 0 }
+}
+
+/// Returns the wall time that `process` will use shortly before the convergence deadline. A node that had
+/// reason to doubt the time may assign a later expiry.
+fn wall_time_near_deadline(
+    scenario: &Scenario,
+    agenda: &Agenda,
+    nodes: &Nodes,
+    process: &Process,
+) -> WallTime {
+    let remaining = nodes.iter().filter(|other| !other.is_gone());
+    let settle_ns = scenario.settle.ns();
+    let end_ns = scenario.duration.ns().saturating_add(settle_ns - settle_ns / 8).max(agenda.now());
+    if !process.config.compares_clocks {
+        return process.clock.read(end_ns).wall;
+    }
+    let mut times: Vec<WallTime> = remaining.map(|other| other.clock.read(end_ns).wall).collect();
+    times.sort_unstable();
+    times[(times.len() - 1) / 2]
+}
+
+fn work_of(
+    scenario: &Scenario,
+    agenda: &Agenda,
+    nodes: &Nodes,
+    process: &Process,
+    node: NodeIndex,
+) -> impl Iterator<Item = String> + use<> {
+    let work = process.status().map(|status| {
+        let cluster = &scenario.cluster;
+        // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
+        // copy of its disk.
+        let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
+        // A tombstone may have to wait several times.
+        let is_brief = |retention| retention <= scenario.settle.duration() / 8;
+        let awaits_retained = reaps && process.config.tombstone_retention.is_some_and(is_brief);
+        let will_expire = || {
+            let has_sweeper = process.config.expiry_interval.is_some() && !process.is_gone();
+            let due = || {
+                let end = wall_time_near_deadline(scenario, agenda, nodes, process);
+                let retention = process.config.tombstone_retention.unwrap_or_default();
+                let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
+                process.disk.scan_expired(end, stamped_by, u32::MAX).records
+            };
+            let is_reaper = |key: &Key| status.cluster().ring.is_home(node.id(), key.token(), 1);
+            has_sweeper
+                && due().iter().any(|(key, state)| state.is_found() || (awaits_retained && is_reaper(key)))
+        };
+        let hints_counted = status.hints().iter().map(|(_, total)| total.keys as usize).sum();
+        let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
+        let counts = [
+            (process.disk.hints(), "hint", ""),
+            // This total must also be zero: a node cannot leave the cluster while it counts any hints.
+            (hints_counted, "hint", "by its own count"),
+            (status.requests_running(), "request", ""),
+            (status.storage_in_flight(), "request", STORAGE_REQUESTS),
+            (status.fetches(), "exchange", "to fetch missing data"),
+            (status.handoff_open(), "partition", "to hand off"),
+            (status.rebuilding(), "record", "to rebuild"),
+            (if reaps { process.disk.tombstones.len() } else { 0 }, "tombstone", ""),
+            (misjudged_members(nodes, &status), "live member", "that it suspects or considers down"),
+        ];
+        let states = [
+            (will_expire(), EXPIRING),
+            (!status.membership_idle(), "pending membership updates"),
+            (is_leaving, "not left yet"),
+        ];
+        (counts, states)
+    });
+    let down = work.is_none().then(|| format!("{node} is down"));
+    let work = work.into_iter().flat_map(move |(counts, states)| {
+        let counts = counts.into_iter().filter(|(count, ..)| *count > 0);
+        let counts = counts.map(|(count, noun, rest)| format!("{} {rest}", counted(count, noun)));
+        let states = states.into_iter().filter(|(holds, _)| *holds).map(|(_, what)| what.to_owned());
+        counts.chain(states).map(move |what| format!("{node} has {}", what.trim_end()))
+    });
+    down.into_iter().chain(work)
+}

@@ -1,0 +1,189 @@
+//! Injection of faults into one node's disk.
+
+use cartwheel_core::Key;
+
+use super::fault_log::Strike;
+use super::target::FaultTarget;
+use crate::report::Feature;
+use crate::run::Simulator;
+use crate::scenario::Span;
+use crate::scenario::counter::Counter;
+use crate::scenario::faults::{DiskDamage, Fault};
+use crate::util::node_index::NodeIndex;
+use crate::world::agenda::event_seeds::{DiskWork, Subject};
+use crate::world::agenda::{Event, FaultEnd, Origin};
+use crate::world::disk::Disk;
+use crate::world::disk::errors::ErrorRate;
+use crate::world::nodes::process::Process;
+
+const COPY_INTERVAL_NS: u64 = 1_000_000_000;
+
+impl Simulator<'_> {
+    pub fn inject_disk_fault(&mut self, origin: Origin, node: NodeIndex, fault: &Fault) -> Strike {
+        let now = self.agenda.now();
+        let errors = &mut self.nodes[node].disk_errors;
+        let rate =
+            |lasts: Span, one_in| ErrorRate { until_ns: now + lasts.ns(), one_in, origin: Some(origin) };
+        match *fault {
+            Fault::ReadErrors { lasts, one_in, .. } => errors.reads = rate(lasts, one_in),
+            Fault::WriteErrors { lasts, one_in, .. } => errors.writes = rate(lasts, one_in),
+            Fault::SyncErrors { lasts, one_in, .. } => errors.syncs = rate(lasts, one_in),
+            Fault::DiskFull { lasts, .. } => {
+                errors.writes = rate(lasts, 1);
+                self.nodes[node].disk.log.set_full(true);
+                self.meter.count(Counter::FullDisks);
+                self.agenda.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
+            }
+            Fault::LyingSync { lasts, .. } => {
+                self.meter.count(Counter::LyingSyncs);
+                self.nodes[node].disk.set_lying(true);
+                self.agenda.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
+            }
+            Fault::WipeDisk { lasts, .. } => self.wipe_disk(node, lasts),
+            Fault::RestoreDisk { lasts, back, .. } => self.restore_disk(node, lasts, back, 0),
+            Fault::StartCopy { lasts, back, starts, .. } => self.restore_disk(node, lasts, back, starts),
+            Fault::DamageDisk { lasts, what, .. } => self.damage_disk(node, lasts, what),
+            _ => unreachable!("{} is not a disk fault", fault.name()),
+        }
+        // These faults take effect only when an operation fails.
+        let waits =
+            matches!(fault, Fault::ReadErrors { .. } | Fault::WriteErrors { .. } | Fault::SyncErrors { .. });
+        if waits { Err("no operation on the disk failed while it lasted") } else { Ok(()) }
+    }
+
+    /// Loses the records of `keys`. `lose` destroys one record, and returns whether it existed.
+    pub fn lose_records(
+        &mut self,
+        node: NodeIndex,
+        keys: &[u32],
+        lose: fn(&mut Disk, &Key) -> bool,
+        counter: Counter,
+    ) -> Strike {
+        let mut strike = Err("the node did not hold the key");
+        for key in keys {
+            // An application may have fewer keys than the workload.
+            let Some(key) = self.clients.keys().get(*key as usize).cloned() else { continue };
+            if lose(&mut self.nodes[node].disk, &key) {
+                self.meter.count(counter);
+                strike = Ok(());
+            }
+            self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, &key));
+        }
+        strike
+    }
+
+    pub fn wipe_disk(&mut self, node: NodeIndex, lasts: Span) {
+        _ = self.crash(node, lasts);
+        self.nodes[node].wipe_disk();
+        self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
+        self.meter.count(Counter::DiskWipes);
+    }
+
+    fn restore_disk(&mut self, node: NodeIndex, lasts: Span, back: Span, starts: u32) {
+        _ = self.crash(node, lasts);
+        let process = &mut self.nodes[node];
+        let disk = process.copy_of(self.agenda.now().saturating_sub(back.ns())).map(|mut copy| {
+            copy.boots += u64::from(starts);
+            copy
+        });
+        let disk = disk.unwrap_or_else(|| process.new_disk());
+        self.replace_disk(node, disk);
+    }
+
+    /// Replaces the node's disk with a stale copy.
+    pub fn replace_disk(&mut self, node: NodeIndex, disk: Disk) {
+        self.nodes[node].disk = disk;
+        self.nodes[node].disk.is_unnoticed_copy = true;
+        self.meter.features.note_disk(node, Feature::OldCopy);
+        self.inform(|oracle, snapshot| oracle.on_disk_restored(snapshot, node));
+        self.meter.count(Counter::DiskRestores);
+    }
+
+    /// Restarts a node on an empty disk after it has detected that its disk is a stale copy.
+    pub fn start_over(&mut self, node: NodeIndex, start: u32) {
+        let process = &mut self.nodes[node];
+        if process.starts != start || process.node.take().is_none() {
+            return;
+        }
+        process.wipe_disk();
+        self.finish_stop(node);
+        self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
+        self.faults.healing.note_loss(self.agenda.now(), 0);
+        self.start(node);
+    }
+
+    /// Snapshots the disks of all running nodes for faults that restore a stale disk, and schedules the next
+    /// snapshots.
+    pub fn copy_disks(&mut self) {
+        /// The minimum time for which snapshots are kept. The nemesis needs only newer ones, but damage can
+        /// expose versions this old.
+        const KEPT_NS_MIN: u64 = 30_000_000_000;
+        let back = |fault: &Fault| match fault {
+            Fault::RestoreDisk { back, .. }
+            | Fault::StartCopy { back, .. }
+            | Fault::CopyBeside { back, .. }
+            | Fault::RestoreCluster { back, .. } => back.ns(),
+            _ => 0,
+        };
+        let now = self.agenda.now();
+        let kept_ns = self.scenario.all_faults().map(back).fold(KEPT_NS_MIN, u64::max);
+        for process in self.nodes.iter_mut() {
+            process.copies.extend(process.node.is_some().then(|| (now, process.disk.snapshot())));
+            let older = process.copies.partition_point(|(taken_ns, _)| *taken_ns + kept_ns <= now);
+            process.copies.drain(..if process.exists { older.saturating_sub(1) } else { older });
+        }
+        if self.agenda.is_fault_phase() {
+            self.agenda.schedule_at(now + COPY_INTERVAL_NS, Event::CopyDisks);
+        }
+    }
+
+    pub fn free_disk_space(&mut self, node: NodeIndex) {
+        let process = &mut self.nodes[node];
+        process.disk.log.set_full(false);
+        if process.node.is_some() {
+            self.begin_sync(node);
+        }
+    }
+
+    fn damage_disk(&mut self, node: NodeIndex, lasts: Span, what: DiskDamage) {
+        if what == DiskDamage::PageBeforeRecovery {
+            // Cut the power together with the damage, so that nothing opens the journal in between.
+            return self.damage_with_power_cut(node, lasts);
+        }
+        _ = self.crash(node, lasts);
+        let mut draws = self.agenda.disk_draws(node, DiskWork::Damage, Subject::NONE);
+        // Each node's block covers different keys, so together they destroy at most one copy of each key.
+        let share = u64::MAX / self.nodes.count() as u64;
+        let Process { disk, copies, .. } = &mut self.nodes[node];
+        let earlier: Vec<&Disk> =
+            copies.iter().map(|(_, copy)| copy).filter(|copy| copy.store == disk.store).collect();
+        let loss = match what {
+            DiskDamage::Block => {
+                let parts = 1 << draws.below(3);
+                let first = share * u64::from(node.index());
+                let first = first + share / parts * draws.below(parts);
+                let earlier = earlier.get(draws.index(earlier.len() + 1));
+                disk.damage_tables(first..=first + share / parts - 1, earlier.copied())
+            }
+            DiskDamage::Table => {
+                disk.damage_tables(0..=u64::MAX, earlier.get(draws.index(earlier.len().max(1))).copied())
+            }
+            _ => disk.damage(what, &mut draws),
+        };
+        self.meter.count(Counter::DamagedDisks);
+        self.report_loss(node, &loss);
+    }
+
+    fn damage_with_power_cut(&mut self, node: NodeIndex, lasts: Span) {
+        let mut draws = self.agenda.disk_draws(node, DiskWork::Damage, Subject::NONE);
+        let process = &mut self.nodes[node];
+        let was_running = process.node.take().is_some();
+        let loss = process.disk.damage(DiskDamage::PageBeforeRecovery, &mut draws);
+        self.count_loss(node, &loss, Counter::DamagedDisks);
+        if was_running {
+            self.meter.count(Counter::Crashes);
+            self.finish_stop(node);
+        }
+        _ = self.keep_down(node, was_running, lasts);
+    }
+}

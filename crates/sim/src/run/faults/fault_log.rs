@@ -1,0 +1,88 @@
+//! A log of which faults took effect. A run proves nothing about a fault that never did, so the report lists
+//! those.
+
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
+use crate::scenario::nemesis::FaultKind;
+use crate::trace::describe;
+use crate::world::agenda::Origin;
+
+/// Whether a fault took effect, with the reason if it did not.
+pub(crate) type Strike = Result<(), &'static str>;
+
+#[derive(Debug)]
+pub(crate) struct FaultLog(Vec<Entry>);
+
+#[derive(Debug)]
+struct Entry {
+    source: Source,
+    strike: Strike,
+}
+
+#[derive(Debug)]
+enum Source {
+    Listed(Fault),
+    /// A fault in the `then` of a listed `after` fault whose trigger has fired.
+    Aimed(Fault),
+    Drawn(FaultKind, &'static str),
+}
+
+const TOO_LATE: Strike = Err("it was due after all faults had ended");
+
+impl FaultLog {
+    pub fn new(scenario: &Scenario) -> Self {
+        let listed = scenario
+            .fault
+            .iter()
+            .map(|fault| Entry { source: Source::Listed(fault.clone()), strike: TOO_LATE });
+        let weights = scenario.nemesis.iter().flat_map(|nemesis| nemesis.weights());
+        let drawn = weights.filter(|(.., weight)| *weight > 0).map(|(kind, name, _)| Entry {
+            source: Source::Drawn(kind, name),
+            strike: Err("it was never picked"),
+        });
+        Self(listed.chain(drawn).collect())
+    }
+
+    pub fn listed(index: usize) -> Origin {
+        Origin(index)
+    }
+
+    /// Returns the origin for a nemesis fault. A kind without a weight can still be generated as a follow-up
+    /// fault, but has no entry in the log.
+    pub fn drawn(&self, kind: FaultKind) -> Origin {
+        let is_of_kind = |entry: &Entry| matches!(entry.source, Source::Drawn(other, _) if other == kind);
+        Origin(self.0.iter().position(is_of_kind).unwrap_or(usize::MAX))
+    }
+
+    /// Returns the origin for `part`, one of the faults triggered by the `after` fault `whole`.
+    pub fn part(&mut self, whole: Origin, part: &Fault) -> Origin {
+        let Some(Entry { source: Source::Listed(_), strike }) = self.0.get_mut(whole.0) else { return whole };
+        *strike = Ok(());
+        self.0.push(Entry { source: Source::Aimed(part.clone()), strike: TOO_LATE });
+        Origin(self.0.len() - 1)
+    }
+
+    /// Records an outcome. One hit is enough. If there are only misses, the last reason is kept.
+    pub fn note(&mut self, origin: Origin, strike: Strike) {
+        if let Some(entry) = self.0.get_mut(origin.0) {
+            entry.strike = entry.strike.or(strike);
+        }
+    }
+
+    /// Describes each listed fault, and each weighted kind of nemesis fault, that never took effect.
+    pub fn missed_faults(&self) -> Vec<String> {
+        let sentence = |Entry { source, strike }: &Entry| {
+            let reason = strike.err()?;
+            Some(match source {
+                Source::Listed(fault) => {
+                    format!("the fault at {} ({}) never struck: {reason}", fault.at(), describe::fault(fault))
+                }
+                Source::Aimed(fault) => {
+                    format!("the fault after an event ({}) never struck: {reason}", describe::fault(fault))
+                }
+                Source::Drawn(_, name) => format!("the nemesis's {name} never struck: {reason}"),
+            })
+        };
+        self.0.iter().filter_map(sentence).collect()
+    }
+}

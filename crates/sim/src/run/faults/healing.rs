@@ -1,0 +1,79 @@
+//! Detection of when the cluster has recovered from its data losses. From then on, it must survive as many
+//! losses again.
+//!
+//! Clients keep writing, so the homes of all keys are hardly ever in sync at the same moment. It is enough
+//! that each key's homes have been in sync at some point since the last loss, because later writes were
+//! acknowledged by W healthy disks.
+
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Siblings;
+
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
+use crate::util::node_index::NodeIndex;
+use crate::workload::Clients;
+use crate::world::cluster_snapshot::ClusterSnapshot;
+use crate::world::nemesis::lossy_nodes;
+use crate::world::nodes::Nodes;
+use crate::world::nodes::process::Process;
+
+#[derive(Debug)]
+pub(crate) struct Healing {
+    request_timeout_ns: u64,
+    /// Until this time, a put that counted a lost copy can still succeed.
+    earliest_ns: u64,
+    /// The keys whose homes have not been in sync since then, or `None` before the first check.
+    unequal_keys: Option<Vec<Key>>,
+}
+
+impl Healing {
+    pub fn new(scenario: &Scenario) -> Self {
+        Self { request_timeout_ns: scenario.cluster.request_timeout.ns(), earliest_ns: 0, unequal_keys: None }
+    }
+
+    pub fn note_possible_loss(&mut self, now_ns: u64, fault: &Fault, after_ns: u64) {
+        if !lossy_nodes(fault).is_empty()
+            || matches!(fault, Fault::RollBack { .. } | Fault::RestoreCluster { .. })
+        {
+            self.note_loss(now_ns, after_ns);
+        }
+    }
+
+    /// Records that a disk will lose data `after_ns` from now.
+    pub fn note_loss(&mut self, now_ns: u64, after_ns: u64) {
+        let earliest_ns = now_ns.saturating_add(after_ns).saturating_add(self.request_timeout_ns);
+        self.earliest_ns = earliest_ns.max(self.earliest_ns);
+        self.unequal_keys = None;
+    }
+
+    pub fn has_healed(&mut self, snapshot: &ClusterSnapshot<'_>, nodes: &Nodes, clients: &Clients) -> bool {
+        let now_ns = snapshot.at_ns;
+        let ring = nodes.latest_ring();
+        let is_healthy = |process: &Process| {
+            let is_idle =
+                process.status().is_some_and(|status| status.recovering() == 0 && status.membership_idle());
+            is_idle
+                && process.takes_part(now_ns)
+                && !process.disk.has_lied
+                && !process.disk.has_damaged_records()
+        };
+        let is_steady =
+            now_ns >= self.earliest_ns && nodes.iter().filter(|process| !process.is_gone()).all(is_healthy);
+        if !is_steady {
+            return false;
+        }
+        let mut keys = self.unequal_keys.take().unwrap_or_else(|| clients.keys().to_vec());
+        keys.retain(|key| {
+            let homes = ring.read_homes(ring.partition(key.token()), nodes.rings.n);
+            let first = nodes[NodeIndex::from_id(homes[0])].disk.read(key);
+            let is_settled = |(node, copy): (NodeId, &Siblings)| {
+                copy.is_same_set(first)
+                    || (copy.is_empty() && !homes.contains(&node))
+                    || nodes[NodeIndex::from_id(node)].is_gone()
+            };
+            !snapshot.copies(key).all(is_settled)
+        });
+        self.unequal_keys.insert(keys).is_empty()
+    }
+}

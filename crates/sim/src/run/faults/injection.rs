@@ -1,0 +1,300 @@
+//! Injecting and ending faults.
+
+use cartwheel_core::internal::Message;
+use cartwheel_core::message::LivenessMessage;
+
+use super::copy_processes::Admission;
+use super::fault_log::Strike;
+use super::target::{FaultTarget, Stop};
+use super::{Census, Faults, NO_SUCH_NODE};
+use crate::run::Simulator;
+use crate::scenario::counter::Counter;
+use crate::scenario::faults::Fault;
+use crate::util::node_index::NodeIndex;
+use crate::world::agenda::{CopyEvent, Event, FaultEnd, Origin};
+use crate::world::disk::Disk;
+use crate::world::disk::errors::DiskErrors;
+use crate::world::network::{LinkFailure, Network};
+use crate::world::nodes::process::{Downtime, Process};
+
+impl Simulator<'_> {
+    pub fn inject_random_fault(&mut self) {
+        if !self.agenda.is_fault_phase() {
+            return;
+        }
+        let census = self.census();
+        let (pause_ns, drawn) = self.faults.draw(self.agenda.now(), &census);
+        self.agenda.schedule(pause_ns, Event::NemesisFault);
+        if let Some((origin, fault)) = drawn {
+            self.inject(origin, &fault);
+        }
+    }
+
+    pub fn inject_coinciding_fault(&mut self, node: NodeIndex, peer: Option<NodeIndex>) {
+        let census = self.census();
+        if let Some((origin, fault)) = self.faults.draw_coinciding(&self.agenda, &census, node, peer) {
+            self.meter.count(Counter::CoincidingFaults);
+            self.inject(origin, &fault);
+        }
+    }
+
+    /// Takes a census for the nemesis, which never targets nodes that have left the cluster but are still
+    /// running.
+    fn census(&self) -> Census {
+        let now_ns = self.agenda.now();
+        let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
+        let is_steady = |process: &Process| {
+            process.node.is_some() && process.downtime.is_steady(now_ns) && !process.is_gone()
+        };
+        self.faults.census(now_ns, existing.map(|(process, node)| (node, is_steady(process))))
+    }
+
+    pub fn inject(&mut self, origin: Origin, fault: &Fault) {
+        if !matches!(fault, Fault::After { .. }) {
+            self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
+            self.oracle.facts.on_fault(self.agenda.now(), fault, self.scenario.duration.ns());
+            self.faults.healing.note_possible_loss(self.agenda.now(), fault, 0);
+        }
+        let counters = [(Counter::Crashes, matches!(fault, Fault::Crash { .. })), (Counter::KeyWipes, true)];
+        let before = counters.map(|(counter, _)| self.meter.count_of(counter));
+        self.strike(origin, fault);
+        for ((counter, is_own), before) in counters.into_iter().zip(before) {
+            if let parts @ 1.. = self.meter.count_of(counter).saturating_sub(before + u64::from(is_own)) {
+                *self.meter.parts_of_faults.entry(counter.name()).or_default() += parts;
+            }
+        }
+        self.record(|recorder, snapshot| recorder.record_effects(snapshot));
+    }
+
+    fn strike(&mut self, origin: Origin, fault: &Fault) {
+        let strike = match fault {
+            Fault::Join { .. }
+            | Fault::Leave { .. }
+            | Fault::Replace { .. }
+            | Fault::Remove { .. }
+            | Fault::Reshare { .. } => self.request_membership_change(origin, fault),
+            Fault::RaiseN { .. } | Fault::Cancel { .. } => {
+                self.operator.request_plan_change(&mut self.agenda, origin, fault)
+            }
+            Fault::SetBucketProps { .. }
+            | Fault::SetProps { .. }
+            | Fault::SetQuorums { .. }
+            | Fault::ResetProps { .. }
+            | Fault::SetType { .. } => return self.request_setting(origin, fault),
+            Fault::After { event, node, then, .. } => {
+                return self.faults.aim(&mut self.agenda, origin, *event, *node, then);
+            }
+            Fault::Partition { .. }
+            | Fault::PartialPartition { .. }
+            | Fault::DropAcks { .. }
+            | Fault::LateLink { .. }
+            | Fault::NarrowLink { .. }
+            | Fault::SlowNode { .. }
+            | Fault::OneWay { .. }
+            | Fault::PowerCut { .. } => self.inject_common_fault(fault),
+            Fault::CrashLoop { .. } | Fault::Flapping { .. } | Fault::RollingRestart { .. } => {
+                return self.inject_repeatedly(origin, fault);
+            }
+            Fault::RestoreCluster { lasts, back, empty, .. } => self.restore_cluster(*lasts, *back, empty),
+            Fault::CopyStopped { lasts, nodes, .. } => self.copy_stopped(*lasts, nodes),
+            Fault::RollBack { lasts, nodes, .. } => self.roll_back(*lasts, nodes),
+            _ => self.inject_node_fault(origin, fault),
+        };
+        if strike.is_ok() {
+            self.meter.features.on_fault(self.agenda.now(), fault);
+        }
+        self.faults.log.note(origin, strike);
+    }
+
+    /// Injects a fault of one node's process, clock or disk.
+    fn inject_node_fault(&mut self, origin: Origin, fault: &Fault) -> Strike {
+        let node = NodeIndex::from_number(fault.nodes()[0]);
+        if !self.nodes[node].exists {
+            return NO_SUCH_NODE;
+        }
+        match *fault {
+            Fault::Crash { .. } | Fault::Kill { .. } | Fault::Pause { .. } | Fault::DiskStall { .. } => {
+                self.inject_common_fault(fault)
+            }
+            Fault::Restart { .. } => self.check_stop(node).and_then(|()| self.inject_common_fault(fault)),
+            Fault::Suspend { lasts, .. } => self.pause(node, lasts).map(|paused_ns| {
+                self.nodes[node].clock.suspended_ns += paused_ns;
+                self.meter.count(Counter::Suspends);
+            }),
+            Fault::ClockJump { by_ms: 0, .. } => Err("the clock jumped by 0 ms"),
+            Fault::ClockJump { by_ms, .. } => {
+                self.nodes[node].clock.jump(by_ms * 1_000);
+                self.meter.count(Counter::ClockJumps);
+                Ok(())
+            }
+            Fault::CopyBeside { lasts, back, .. } => {
+                self.faults.copy_processes.start(&mut self.agenda, &self.nodes, node, lasts, back)?;
+                self.meter.count(Counter::CopiesBeside);
+                Ok(())
+            }
+            Fault::WipeKey { ref carts, .. } => {
+                self.lose_records(node, carts, Disk::wipe_key, Counter::KeyWipes)
+            }
+            Fault::CorruptRecord { ref carts, .. } => {
+                self.lose_records(node, carts, Disk::damage_key, Counter::CorruptRecords)
+            }
+            _ => self.inject_disk_fault(origin, node, fault),
+        }
+    }
+
+    pub fn on_copy(&mut self, of: NodeIndex, start: u32, event: &CopyEvent) {
+        let copies = &mut self.faults.copy_processes;
+        if !copies.is_running(of, start) {
+            return;
+        }
+        match *event {
+            CopyEvent::Stop => _ = copies.stop(of),
+            CopyEvent::Timer => copies.on_timer(&mut self.agenda, &self.nodes, of),
+            CopyEvent::Connect { peer } => {
+                match copies.connect(self.agenda.now(), &self.nodes, &self.network, of, peer) {
+                    Some(Admission::Accepted) => self.replace_original(of),
+                    Some(Admission::Rejected(reply)) => {
+                        self.send(peer, of.id(), &mut Message::Liveness(LivenessMessage::Ping));
+                        self.faults.copy_processes.on_rejection(
+                            &mut self.agenda,
+                            &self.nodes,
+                            of,
+                            peer,
+                            reply,
+                        );
+                    }
+                    None => {}
+                }
+            }
+        }
+    }
+
+    /// Restarts the node on the disk of its copy process.
+    fn replace_original(&mut self, of: NodeIndex) {
+        if let Some(disk) = self.faults.copy_processes.stop(of)
+            && self.nodes[of].exists
+        {
+            self.lose_power(of);
+            self.faults.healing.note_loss(self.agenda.now(), 0);
+            self.replace_disk(of, disk);
+            self.start(of);
+        }
+    }
+
+    pub fn end_fault(&mut self, end: FaultEnd) {
+        match end {
+            FaultEnd::Restart { node, start } => {
+                let process = &self.nodes[node];
+                let is_due = process.starts == start && process.downtime.down_until_ns <= self.agenda.now();
+                if process.exists && process.node.is_none() && is_due {
+                    self.start(node);
+                }
+            }
+            FaultEnd::LyingSync { node } => self.nodes[node].disk.set_lying(false),
+            FaultEnd::DiskFull { node } => self.free_disk_space(node),
+            // After the fault phase the network is already healed, and this has no effect.
+            FaultEnd::Links { links, fault } => {
+                for (from, to) in links {
+                    self.network.remove_fault(self.agenda.now(), from, to, fault);
+                }
+            }
+        }
+    }
+
+    /// Starts every node that is down, and repairs all links and disks.
+    pub fn end_all_faults(&mut self) {
+        self.record(|recorder, snapshot| recorder.record_end_of_faults(snapshot));
+        self.network.heal(self.agenda.now());
+        self.faults.copy_processes.stop_all();
+        self.faults.aimed.clear();
+        for process in self.nodes.iter_mut() {
+            process.disk.set_lying(false);
+            process.disk_errors.end(self.agenda.now());
+            if self.host.is_some() {
+                continue;
+            }
+            // Otherwise, a value written under a clock that was far ahead would not expire before the run
+            // ends.
+            let behind_us =
+                self.oracle.expiry.latest_wall.0.saturating_sub(process.clock.read(self.agenda.now()).wall.0);
+            process.clock.jump(behind_us as i64);
+        }
+        for node in self.nodes.indexes() {
+            self.free_disk_space(node);
+            let process = &self.nodes[node];
+            if process.exists && process.node.is_none() {
+                self.start(node);
+            }
+        }
+        self.agenda.schedule_at(self.agenda.now(), Event::CheckConvergence);
+    }
+}
+
+impl FaultTarget for Simulator<'_> {
+    fn now_ns(&self) -> u64 {
+        self.agenda.now()
+    }
+
+    fn faults_end_ns(&self) -> u64 {
+        self.scenario.duration.ns()
+    }
+
+    fn node_count(&self) -> usize {
+        self.nodes.count()
+    }
+
+    fn exists(&self, node: NodeIndex) -> bool {
+        self.nodes[node].exists
+    }
+
+    fn is_running(&self, node: NodeIndex) -> bool {
+        self.nodes[node].node.is_some()
+    }
+
+    fn downtime(&mut self, node: NodeIndex) -> &mut Downtime {
+        &mut self.nodes[node].downtime
+    }
+
+    fn disk_errors(&mut self, node: NodeIndex) -> &mut DiskErrors {
+        &mut self.nodes[node].disk_errors
+    }
+
+    fn faults(&mut self) -> &mut Faults {
+        &mut self.faults
+    }
+
+    fn network(&mut self) -> &mut Network {
+        &mut self.network
+    }
+
+    fn count(&mut self, counter: Counter) {
+        self.meter.count(counter);
+    }
+
+    fn stop(&mut self, node: NodeIndex, stop: Stop) -> bool {
+        match stop {
+            Stop::PowerLoss => self.lose_power(node),
+            Stop::Kill => self.kill(node),
+            Stop::Clean => self.shut_down(node),
+        }
+    }
+
+    fn on_pause(&mut self, node: NodeIndex) {
+        self.oracle.node_outages.on_pause(self.agenda.now(), node, self.nodes[node].downtime.paused_until_ns);
+        self.calls.schedule_timeouts(&mut self.agenda, node);
+    }
+
+    fn schedule_start(&mut self, after_ns: u64, node: NodeIndex) {
+        let end = FaultEnd::Restart { node, start: self.nodes[node].starts };
+        self.agenda.schedule(after_ns, Event::FaultEnd(end));
+    }
+
+    fn schedule_reconnect(&mut self, failure: LinkFailure) {
+        let end = FaultEnd::Links { links: failure.links, fault: failure.effect };
+        self.agenda.schedule(failure.lasts_ns, Event::FaultEnd(end));
+    }
+
+    fn schedule_part(&mut self, after_ns: u64, origin: Origin, part: Fault) {
+        self.agenda.schedule(after_ns, Event::PartOfFault(origin, Box::new(part)));
+    }
+}

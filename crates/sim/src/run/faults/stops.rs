@@ -1,0 +1,185 @@
+//! Stopping nodes: individually, or all together as in a power cut or when an operator copies or restores the
+//! cluster.
+
+use std::sync::Arc;
+
+use super::fault_log::Strike;
+use super::target::{FaultTarget, Stop};
+use super::{NO_SUCH_NODE, Rollback};
+use crate::report::states::State;
+use crate::run::Simulator;
+use crate::scenario::Span;
+use crate::scenario::counter::Counter;
+use crate::trace::record_change::Occasion;
+use crate::util::node_index::NodeIndex;
+use crate::world::agenda::Event;
+use crate::world::agenda::event_seeds::{DiskWork, Subject};
+use crate::world::disk::{Disk, Loss};
+
+impl Simulator<'_> {
+    /// Simulates `cartwheel restore` on every node. `empty` holds one-based node numbers.
+    pub fn restore_cluster(&mut self, lasts: Span, back: Span, empty: &[u32]) -> Strike {
+        let nodes = self.nodes.existing();
+        let backup_ns = self.agenda.now().saturating_sub(back.ns());
+        let backup = |node: &NodeIndex| {
+            let copies = &self.nodes[*node].copies;
+            let backup = copies.iter().rfind(|(taken_ns, _)| *taken_ns <= backup_ns);
+            Some((*node, backup.filter(|_| !empty.contains(&node.number()))?.clone()))
+        };
+        let backups: Vec<_> = nodes.iter().filter_map(backup).collect();
+        if !back.is_zero() && backups.is_empty() {
+            return Err("no node had a backup");
+        }
+        _ = self.crash_all(lasts);
+        if !back.is_zero() {
+            self.undo_since_copies(backups, empty);
+        }
+        for node in self.nodes.existing() {
+            if empty.contains(&node.number()) {
+                self.wipe_disk(node, lasts);
+            }
+            let disk = &mut self.nodes[node].disk;
+            disk.cluster = disk.cluster.take().map(|state| Arc::new(state.restored(node.id())));
+            disk.stopped_cleanly = false;
+            if back.is_zero() {
+                self.inform(|oracle, snapshot| oracle.on_backup_restored(snapshot, node));
+            }
+        }
+        self.meter.count(Counter::ClusterRestores);
+        Ok(())
+    }
+
+    pub fn copy_stopped(&mut self, lasts: Span, nodes: &[u32]) -> Strike {
+        let nodes = self.nodes.existing_among(nodes);
+        if nodes.is_empty() {
+            return NO_SUCH_NODE;
+        }
+        for node in nodes {
+            _ = self.take_down(node, Stop::Clean, lasts);
+            let process = &mut self.nodes[node];
+            process.stopped_copy = Some((self.agenda.now(), process.disk.snapshot()));
+        }
+        self.meter.count(Counter::StoppedCopies);
+        Ok(())
+    }
+
+    pub fn roll_back(&mut self, lasts: Span, nodes: &[u32]) -> Strike {
+        let nodes = self.nodes.existing_among(nodes);
+        let copy = |node: &NodeIndex| Some((*node, self.nodes[*node].stopped_copy.clone()?));
+        let copies: Vec<_> = nodes.iter().filter_map(copy).collect();
+        let is_founder = |node: &&NodeIndex| node.index() < self.scenario.cluster.nodes;
+        if copies.is_empty() || nodes.iter().filter(is_founder).any(|node| copy(node).is_none()) {
+            return Err("no copy_stopped had copied the disk");
+        }
+        nodes.iter().for_each(|node| _ = self.take_down(*node, Stop::Clean, lasts));
+        if nodes == self.nodes.existing() {
+            self.undo_since_copies(copies, &[]);
+        } else {
+            copies.into_iter().for_each(|(node, (_, disk))| self.replace_disk(node, disk));
+        }
+        self.meter.count(Counter::Rollbacks);
+        Ok(())
+    }
+
+    /// Restores the copies while all nodes are down. A node without a copy had not joined yet, and stays off
+    /// unless it is listed in `empty`.
+    fn undo_since_copies(&mut self, copies: Vec<(NodeIndex, (u64, Disk))>, empty: &[u32]) {
+        let copied_ns = copies.iter().map(|(_, (taken_ns, _))| *taken_ns).min().unwrap_or(self.agenda.now());
+        self.faults.rollbacks.push(Rollback { copied_ns, at_ns: self.agenda.now() });
+        for node in self.nodes.existing() {
+            if !empty.contains(&node.number()) && copies.iter().all(|(copied, _)| *copied != node) {
+                self.destroy(node);
+            }
+        }
+        copies.into_iter().for_each(|(node, (_, disk))| self.replace_disk(node, disk));
+        // No connection survives the restore, so no message from the undone period arrives afterwards.
+        self.agenda.retain(|event| !matches!(event, Event::Deliver { .. }));
+        self.faults.copy_processes.stop_all();
+    }
+
+    pub fn destroy(&mut self, node: NodeIndex) {
+        self.nodes[node].exists = false;
+        self.lose_power(node);
+        self.faults.healing.note_loss(self.agenda.now(), 0);
+        self.oracle.on_node_destroyed();
+        self.record(|recorder, snapshot| recorder.record_disk(snapshot, node, |_| Occasion::Destruction));
+    }
+
+    /// Kills the node's process. Returns whether it was running.
+    pub fn kill(&mut self, node: NodeIndex) -> bool {
+        let was_running = self.nodes[node].node.take().is_some();
+        if was_running {
+            let loss = self.nodes[node].disk.kill();
+            self.count_loss(node, &loss, Counter::Kills);
+            self.finish_stop(node);
+        }
+        was_running
+    }
+
+    /// Shuts the node down cleanly. Returns whether it was running.
+    pub fn shut_down(&mut self, node: NodeIndex) -> bool {
+        let was_running = self.nodes[node].node.take().is_some();
+        if was_running {
+            let loss = self.nodes[node].disk.stop();
+            self.report_loss(node, &loss);
+            self.meter.count(Counter::Restarts);
+            self.finish_stop(node);
+        }
+        was_running
+    }
+
+    pub fn report_loss(&mut self, node: NodeIndex, loss: &Loss) {
+        self.record(|recorder, snapshot| recorder.record_loss(snapshot, node, &loss.synced));
+        let disk = &self.nodes[node].disk;
+        if disk.is_sound && (disk.has_lost_data || !loss.synced.is_empty()) {
+            self.inform(|oracle, snapshot| oracle.on_unexplained_loss(snapshot, node, loss));
+        }
+        for key in &loss.synced {
+            self.meter.count(Counter::SyncedUpdatesLost);
+            self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, key));
+        }
+        if loss.is_torn {
+            self.meter.count(Counter::TornBatches);
+            self.note_state(node, State::TornJournalReplayed, None);
+        }
+        if loss.has_damaged_journal {
+            self.note_state(node, State::DamagedJournalReplayed, None);
+        }
+        if let Some(replay) = &loss.replay {
+            self.inform(|oracle, snapshot| oracle.on_journal_replayed(snapshot, node, replay));
+        }
+    }
+
+    /// Cuts the node's power. Returns whether it was running.
+    pub fn lose_power(&mut self, node: NodeIndex) -> bool {
+        let process = &mut self.nodes[node];
+        let was_running = process.node.take().is_some();
+        if was_running || process.disk.is_in_page_cache {
+            let mut draws = self.agenda.disk_draws(node, DiskWork::Crash, Subject::NONE);
+            let loss = self.nodes[node].disk.crash(&mut draws);
+            self.count_loss(node, &loss, Counter::Crashes);
+        }
+        if was_running {
+            self.finish_stop(node);
+        }
+        was_running
+    }
+
+    pub fn count_loss(&mut self, node: NodeIndex, loss: &Loss, stops: Counter) {
+        if loss.updates > 0 {
+            self.meter.count(Counter::UnsyncedUpdatesLost);
+        }
+        self.report_loss(node, loss);
+        self.meter.count(stops);
+    }
+
+    /// Reports that `node` has stopped, and breaks its connections.
+    pub fn finish_stop(&mut self, node: NodeIndex) {
+        self.inform(|oracle, snapshot| oracle.on_crash(snapshot, node));
+        self.meter.on_stop(self.agenda.now(), node);
+        self.record(|recorder, snapshot| recorder.record_stop(snapshot, node));
+        for call in self.calls.received_by(node) {
+            self.break_connection(call);
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Delivery of client requests to their routers, and of the responses to the clients.
+
+use std::rc::Rc;
+
+use cartwheel_core::id::{CallId, StoreId};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector};
+use cartwheel_core::{Answer, ClientError};
+
+use super::nodes::NodeInput;
+use super::store::{Outcome, Record, Request};
+use super::{Event, Run};
+use crate::run::clients::calls::call_expires_ns;
+use crate::scenario::Span;
+use crate::scenario::counter::Counter;
+use crate::util::node_index::NodeIndex;
+use crate::workload::NextStep;
+use crate::world::agenda::event_seeds::{EventPlace, EventSeed, Subject};
+
+/// One attempt of a request.
+#[derive(Debug)]
+pub struct Call {
+    request: Rc<Request>,
+    node: NodeIndex,
+    has_reached_node: bool,
+    seed: EventSeed,
+}
+
+#[derive(Debug)]
+pub enum Response {
+    Done(Outcome),
+    /// The router or the client timed out.
+    Timeout,
+    /// The router is down.
+    Broken,
+}
+
+impl Run<'_> {
+    pub(super) fn continue_client(&mut self, client: usize, next: NextStep) {
+        match next {
+            NextStep::Ask(ask) => {
+                let backoff_ns = self.clients.take_backoff_ns(client);
+                let crash_after_ns = ask.crash_after.map(Span::ns);
+                self.schedule(backoff_ns, Event::Attempt { client, crash_after_ns });
+            }
+            NextStep::Think(pause_ns) => self.schedule(pause_ns, Event::Visit { client }),
+            NextStep::Rest => {}
+        }
+    }
+
+    pub(super) fn begin_visit(&mut self, client: usize) {
+        if !self.is_fault_phase() && !self.clients.has_late_visit(client, self.now_ns) {
+            let observer = &mut self.observers.on_operation;
+            return self.clients.end_visits(client, self.now_ns, &mut |row| {
+                observer.iter_mut().for_each(|observe| observe(row));
+            });
+        }
+        let ask = self.clients.begin(client, self.now_ns);
+        self.begin_attempt(client, ask.crash_after.map(Span::ns));
+    }
+
+    pub(super) fn begin_attempt(&mut self, client: usize, crash_after_ns: Option<u64>) {
+        let ask = self.clients.ask(client);
+        let (key, put) = self.clients.key_and_put(client);
+        let node = NodeIndex::from_position(ask.node);
+        let group = self.groups.of_key(&ask.key);
+        let request = Rc::new(Request { client, id: ask.request, key, group, put });
+        self.calls_begun += 1;
+        let call = CallId(self.calls_begun);
+        let seed = self.seeds.seed(self.now_ns, EventPlace::Request { node }, Subject::key(&ask.key));
+        self.calls.insert(call, Call { request: Rc::clone(&request), node, has_reached_node: false, seed });
+        let [distance, _] = self.network.sites.round_trip(client, ask.node);
+        let latency_ns = self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
+        // As in the leaderless design, a lost request with a long timeout fails soon after all faults have
+        // ended.
+        let latest_ns =
+            call_expires_ns(self.scenario, self.scenario.duration.ns().max(self.now_ns + latency_ns), None);
+        let expires_ns = call_expires_ns(self.scenario, self.now_ns + latency_ns, ask.timeout).min(latest_ns);
+        self.queue.push(expires_ns, Event::Response { call, response: Response::Timeout });
+        if let Some(after_ns) = crash_after_ns {
+            self.schedule(after_ns, Event::ClientCrash { call });
+        }
+        if let [true, _] = self.network.cuts_off(client, node) {
+            return self.meter.count(Counter::ClientMessagesLost);
+        }
+        let timeout_ns = ask.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns();
+        self.schedule(latency_ns, Event::Arrival { node, call, request, timeout_ns });
+    }
+
+    pub(super) fn on_arrival(
+        &mut self,
+        node: NodeIndex,
+        call: CallId,
+        request: Rc<Request>,
+        timeout_ns: u64,
+    ) {
+        if !self.node(node).is_running {
+            return self.respond(call, Response::Broken);
+        }
+        self.calls.entry(call).and_modify(|call| call.has_reached_node = true);
+        self.node(node).client_requests += u64::from(self.clients.is_measuring(self.now_ns));
+        self.handle(node, NodeInput::Client { call, request, timeout_ns });
+    }
+
+    pub(super) fn respond(&mut self, call: CallId, response: Response) {
+        let Some(&Call { ref request, node, seed, .. }) = self.calls.get(&call) else { return };
+        if let [_, true] = self.network.cuts_off(request.client, node) {
+            return self.meter.count(Counter::ClientMessagesLost);
+        }
+        let [_, distance] = self.network.sites.round_trip(request.client, node.position());
+        let mut draws = self.seeds.reply_seed(self.now_ns, seed, 1).draws();
+        let latency_ns = self.scenario.network.client_latency().sample_with(distance, &mut draws);
+        self.schedule(latency_ns, Event::Response { call, response });
+    }
+
+    pub(super) fn break_connections(&mut self, node: NodeIndex) {
+        let received = self.calls.iter().filter(|(_, call)| call.node == node && call.has_reached_node);
+        let received: Vec<CallId> = received.map(|(id, _)| *id).collect();
+        received.into_iter().for_each(|call| self.respond(call, Response::Broken));
+    }
+
+    pub(super) fn on_response(&mut self, call: CallId, response: Response) {
+        let Some(Call { request, has_reached_node, .. }) = self.calls.remove(&call) else { return };
+        let client = request.client;
+        let now_ns = self.now_ns;
+        let result = match response {
+            Response::Done(outcome) => {
+                self.meter.add_to_digest(&[now_ns, call.0, outcome.write().map_or(0, |write| write.0)]);
+                let answer = answer(&outcome);
+                if request.put.is_some() && !outcome.has_written {
+                    self.clients.on_conflict(client, now_ns, &answer);
+                    return self.begin_attempt(client, None);
+                }
+                if request.put.as_ref().is_some_and(|put| put.value == Value::Tombstone) {
+                    self.meter.count(Counter::Deletes);
+                }
+                let began_ns = self.clients.waiting_since(client).unwrap_or(now_ns);
+                self.meter.timeline.record_request(now_ns, now_ns - began_ns);
+                Some(Ok(answer))
+            }
+            Response::Timeout => Some(Err(ClientError::Timeout { needed: 1, got: 0 })),
+            Response::Broken => None,
+        };
+        let next = self.clients.on_response(client, now_ns, result, has_reached_node);
+        if let (Some(row), Some(on_operation)) =
+            (self.clients.take_row(now_ns), &mut self.observers.on_operation)
+        {
+            on_operation(&row);
+        }
+        self.continue_client(client, next);
+    }
+
+    /// Crashes the client of `call`, which retries the request after it restarts.
+    pub(super) fn crash_client(&mut self, call: CallId) {
+        let Some(Call { request, .. }) = self.calls.remove(&call) else { return };
+        let downtime_ns = self.clients.on_crash(request.client);
+        self.schedule(downtime_ns, Event::Attempt { client: request.client, crash_after_ns: None });
+    }
+}
+
+/// Converts an outcome to a response of Cartwheel's core, the only kind that clients understand. A record
+/// becomes a single sibling whose dot holds its version.
+pub(super) fn answer(outcome: &Outcome) -> Answer {
+    let actor = Actor { node: NodeIndex::FIRST.id(), store: StoreId(0), boot: 0, sequence: 0 };
+    let version = |record: &Rc<Record>| Version {
+        dot: Dot { actor, counter: record.version },
+        past: VersionVector::EMPTY,
+        request: record.request,
+        written_at: WallTime::default(),
+        value: record.value.clone(),
+        expiry: Expiry::default(),
+    };
+    let siblings = Siblings::from_versions(outcome.record.iter().map(version).collect());
+    Answer { siblings, seen: None, dot: None, by: Vec::new() }
+}

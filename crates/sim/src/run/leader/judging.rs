@@ -1,0 +1,189 @@
+//! The end of a run: comparing the replicas with each other and with the clients' responses, and building the
+//! report.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Copy, DivergedKey, Outcome, Verdict, WriteId};
+
+use super::Run;
+use super::clients::answer;
+use super::store::Store;
+use crate::report::{
+    Guarantee, Judgement, Measurements, NO_LOST_ACK, NodeLoad, Report, Ruling, Service, Traffic, Violations,
+};
+use crate::scenario::counter::Counter;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::util::words::and;
+use crate::workload::transcript::Transcript;
+
+const OTHER_DESIGN: &str = "only the leaderless design has this check";
+const NO_END: &str = "some group did not converge";
+
+impl Run<'_> {
+    pub(super) fn finish(mut self, seed: u64) -> Report {
+        self.has_converged = self.open_groups().count() == 0;
+        let diverged = self.read_replicas();
+        self.observers.emit_results(self.scenario, seed, &self.clients, &self.faults);
+        let (lost, judgement) = self.judge_writes();
+        let acked_writes = self.writes().filter(|(.., outcome)| *outcome == Outcome::Acked).count() as u64;
+        let (gets, puts) = self.clients.requests();
+        let counts = self.counters();
+        let mut report = Report {
+            judgement,
+            oracles: Promise::ALL
+                .iter()
+                .map(|promise| (promise.to_string(), not_checked(OTHER_DESIGN)))
+                .collect(),
+            build: crate::BUILD.into(),
+            missed_faults: self.faults.log.missed_faults(),
+            scenario: self.scenario.name.clone(),
+            seed,
+            trace_digest: format!("{:032x}", self.meter.digest.digest128()),
+            simulated_ns: self.now_ns,
+            events: self.meter.events,
+            messages_sent: self.network.sent,
+            bytes_received: self.meter.bytes.values().sum(),
+            gets,
+            puts,
+            measurements: self.measurements(),
+            unfinished: self.unfinished(),
+            acked_writes: if self.has_converged { acked_writes } else { 0 },
+            lost_writes: lost.count,
+            lost: lost.examples,
+            timeline: self.meter.timeline.finish(self.now_ns),
+            ..Report::default()
+        };
+        report.set_counts(&counts);
+        report.add_linearizability(self.scenario, &self.clients);
+        let verdict = Verdict { diverged, ..Verdict::default() };
+        let mut report =
+            Report { acked_writes, ..report.judge(verdict, self.scenario, self.clients.keys().len() as u64) };
+        if !self.has_converged {
+            report.oracles.insert(NO_LOST_ACK.into(), not_checked(NO_END));
+        }
+        report
+    }
+
+    fn writes(&self) -> impl Iterator<Item = (usize, WriteId, Outcome)> {
+        self.clients.transcript().into_iter().flat_map(Transcript::writes)
+    }
+
+    fn unfinished(&self) -> Vec<String> {
+        let lagging =
+            |group: usize| format!("the group of {} has not converged", and(&self.groups[group].homes));
+        let mut work: Vec<String> = if self.clients.is_quiet() {
+            self.open_groups().map(lagging).collect()
+        } else {
+            vec!["clients are waiting".into()]
+        };
+        work.extend(self.clients.file_error().map(str::to_owned));
+        work
+    }
+
+    fn stores(&self, group: usize) -> impl Iterator<Item = (NodeIndex, &Store)> {
+        let store =
+            move |home: &NodeIndex| Some((*home, &self.nodes[home.position()].replicas.get(&group)?.store));
+        self.groups[group].homes.iter().filter_map(store)
+    }
+
+    /// Adds the final value of each written key to its history, and returns the keys whose replicas differ.
+    fn read_replicas(&mut self) -> Vec<DivergedKey> {
+        let mut diverged = Vec::new();
+        for key in self.writes().map(|(key, ..)| key).collect::<BTreeSet<_>>() {
+            let group = self.groups.of_key(&self.clients.keys()[key]);
+            let mut reads: Vec<_> = self.stores(group).map(|(home, store)| (home, store.read(key))).collect();
+            if reads.iter().any(|(_, read)| read.write() != reads[0].1.write()) {
+                let copies = reads.iter().map(|(home, copy)| Copy {
+                    node: home.to_string(),
+                    versions: copy.write().into_iter().collect(),
+                });
+                diverged
+                    .push(DivergedKey { key: self.clients.key_name(key).into(), copies: copies.collect() });
+            }
+            if let Some((_, read)) = reads.pop().filter(|_| self.has_converged) {
+                self.clients.transcribe_final_read(key, self.now_ns, &answer(&read).siblings);
+            }
+        }
+        diverged
+    }
+
+    /// Checks how many times each write took effect in its group's final log. Returns the lost writes and the
+    /// verdicts.
+    fn judge_writes(&self) -> (Violations, Judgement) {
+        let mut judgement = Judgement::default();
+        judgement.guarantees.extend(Guarantee::ALL.map(|guarantee| (guarantee, not_checked(OTHER_DESIGN))));
+        judgement.service.extend(Service::ALL.iter().map(|service| (*service, not_checked(OTHER_DESIGN))));
+        let mut lost = Violations::default();
+        let mut surplus = Violations::default();
+        if !self.has_converged {
+            judgement
+                .guarantees
+                .extend([Guarantee::Kept, Guarantee::Once].map(|guarantee| (guarantee, not_checked(NO_END))));
+            return (lost, judgement);
+        }
+        let mut effects = BTreeMap::<WriteId, u64>::new();
+        for (_, store) in (0..self.groups.len()).flat_map(|group| self.stores(group).take(1)) {
+            store.effects.iter().for_each(|write| *effects.entry(*write).or_default() += 1);
+        }
+        let mut writes = 0;
+        let mut acked = 0;
+        for (key, write, outcome) in self.writes() {
+            let key = self.clients.key_name(key);
+            writes += 1;
+            acked += u64::from(outcome == Outcome::Acked);
+            match (effects.get(&write), outcome) {
+                (None, Outcome::Acked) => {
+                    lost.add(format!("{write} to {key} was acknowledged, but is not in the final log"));
+                }
+                (Some(_), Outcome::Refused) => {
+                    surplus.add(format!("{write} to {key} was refused, but took effect"));
+                }
+                (Some(times @ 2..), _) => surplus.add(format!("{write} to {key} took effect {times} times")),
+                _ => {}
+            }
+        }
+        judgement.guarantees.insert(Guarantee::Kept, lost.clone().ruling(acked, "no write was acknowledged"));
+        judgement.guarantees.insert(Guarantee::Once, surplus.ruling(writes, "no client wrote"));
+        (lost, judgement)
+    }
+
+    fn counters(&self) -> BTreeMap<Counter, u64> {
+        let network = [
+            (Counter::MessagesLost, self.network.lost),
+            (Counter::MessagesDuplicated, self.network.duplicated),
+            (Counter::MessagesDelayed, self.network.delayed),
+        ];
+        let all = self.meter.counters.clone().into_iter().chain(self.clients.counts().clone()).chain(network);
+        all.filter(|(_, count)| *count > 0).collect()
+    }
+
+    fn measurements(&self) -> Measurements {
+        let load = |node: NodeIndex| {
+            let process = &self.nodes[node.position()];
+            NodeLoad {
+                node: node.to_string(),
+                zone: self.network.sites.zone_of_node(node.position()).map(str::to_owned),
+                is_member: true,
+                copies: process.replicas.values().map(|replica| replica.store.records.len() as u64).sum(),
+                client_requests: process.client_requests,
+                disk_requests: process.disk_requests,
+            }
+        };
+        Measurements {
+            bytes: Traffic::ALL
+                .iter()
+                .map(|traffic| (*traffic, self.meter.bytes.get(traffic).copied().unwrap_or(0)))
+                .collect(),
+            elections: Some(self.meter.elections),
+            converge_us: self
+                .has_converged
+                .then(|| self.now_ns.saturating_sub(self.scenario.duration.ns()) / 1_000),
+            ..self.clients.measurements().with_nodes(NodeIndex::all(self.nodes.len()).map(load).collect())
+        }
+    }
+}
+
+fn not_checked(why: &str) -> Ruling {
+    Ruling::NotChecked { why: why.into() }
+}

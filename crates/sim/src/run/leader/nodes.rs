@@ -1,0 +1,271 @@
+//! The nodes, with their replicas, timers and disks.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+
+use cartwheel_core::id::CallId;
+
+use super::Run;
+use super::log::Log;
+use super::messages::Message;
+use super::replica::{Replica, Waiter};
+use super::router::Router;
+use super::store::{Outcome, Request};
+use crate::streams::Component;
+use crate::util::node_index::NodeIndex;
+use crate::world::agenda::event_seeds::{DiskWork, EventPlace, Subject};
+use crate::world::disk::errors::DiskErrors;
+use crate::world::nodes::process::Downtime;
+
+/// A node. Its maps have an entry for each group that it belongs to.
+#[derive(Default)]
+pub struct Node {
+    pub is_running: bool,
+    pub starts: u32,
+    pub logs: BTreeMap<usize, Log>,
+    /// Empty while the node is down.
+    pub replicas: BTreeMap<usize, Replica>,
+    pub router: Router,
+    /// Whether a sync is in progress. One sync covers all logs.
+    is_syncing: bool,
+    /// When the disk will have applied all writes.
+    written_ns: u64,
+    /// The numbered log messages in flight to this node, by group and sender, in order.
+    pub log_messages: BTreeMap<(usize, NodeIndex), VecDeque<(u64, Message)>>,
+    /// The inputs that arrived while the node is paused.
+    pub deferred: Option<Vec<NodeInput>>,
+    pub downtime: Downtime,
+    pub disk_errors: DiskErrors,
+    pub client_requests: u64,
+    pub disk_requests: u64,
+}
+
+#[derive(Debug)]
+pub enum NodeInput {
+    Client {
+        call: CallId,
+        request: Rc<Request>,
+        timeout_ns: u64,
+    },
+    Peer {
+        from: NodeIndex,
+        group: usize,
+        message: Message,
+    },
+    /// The message with this number in [`Node::log_messages`] has arrived.
+    LogMessage {
+        from: NodeIndex,
+        group: usize,
+        number: u64,
+    },
+    /// An answer that is ready to send. For a get, the disk read has completed.
+    Answer(Waiter, Outcome),
+    Synced,
+    Tick,
+    Unanswered {
+        call: CallId,
+    },
+}
+
+impl Run<'_> {
+    /// Bootstraps the groups. The first elections take no time, because the leaderless design is also ready
+    /// immediately.
+    pub(super) fn bootstrap_groups(&mut self) {
+        for (index, group) in self.groups.iter().enumerate() {
+            let logs: Vec<Log> = group.homes.iter().map(|_| Log::default()).collect();
+            let start = |(home, log): (&NodeIndex, &Log)| Replica::start(group, *home, log.clone());
+            let mut replicas: Vec<Replica> = group.homes.iter().zip(&logs).map(start).collect();
+            replicas[group.pid(group.first_leader) as usize - 1].stand_for_election();
+            loop {
+                logs.iter().for_each(Log::sync_now);
+                let messages: Vec<_> = replicas.iter_mut().flat_map(Replica::take_messages).collect();
+                if messages.is_empty() {
+                    break;
+                }
+                messages
+                    .into_iter()
+                    .for_each(|message| replicas[message.get_receiver() as usize - 1].receive(message));
+            }
+            for ((home, log), replica) in group.homes.iter().zip(logs).zip(replicas) {
+                self.nodes[home.position()].logs.insert(index, log);
+                self.nodes[home.position()].replicas.insert(index, replica);
+            }
+        }
+        for node in NodeIndex::all(self.nodes.len()) {
+            self.node(node).is_running = true;
+            let mut stream = self.streams.stream(Component::Boot { node: node.index(), at_ns: 0 });
+            self.schedule_input(stream.below(self.round_ns()), node, NodeInput::Tick);
+        }
+    }
+
+    /// Returns the length of a heartbeat round. A replica stands for election after two rounds without its
+    /// leader.
+    fn round_ns(&self) -> u64 {
+        self.scenario.election_timeout().ns() / 2
+    }
+
+    pub(super) fn start(&mut self, node: NodeIndex) {
+        let process = &mut self.nodes[node.position()];
+        let start =
+            |(group, log): (&usize, &Log)| (*group, Replica::start(&self.groups[*group], node, log.clone()));
+        process.replicas = process.logs.iter().map(start).collect();
+        process.starts += 1;
+        process.is_running = true;
+        process.is_syncing = false;
+        process.written_ns = 0;
+        process.downtime.on_start();
+        self.step_all(node, |_| {});
+        self.schedule_input(self.round_ns(), node, NodeInput::Tick);
+    }
+
+    pub(super) fn handle(&mut self, node: NodeIndex, input: NodeInput) {
+        let process = self.node(node);
+        if !process.is_running {
+            return;
+        }
+        if let Some(deferred) = &mut process.deferred {
+            return deferred.push(input);
+        }
+        let stalled_until_ns = match &input {
+            NodeInput::Synced => process.disk_errors.stalled_until(None),
+            NodeInput::Answer(waiter, _) if waiter.request.put.is_none() => {
+                process.disk_errors.reads_stalled_until()
+            }
+            _ => 0,
+        };
+        if stalled_until_ns > self.now_ns {
+            return self.schedule_input(stalled_until_ns - self.now_ns, node, input);
+        }
+        self.meter.add_to_digest(&[self.now_ns, node.index().into()]);
+        match input {
+            NodeInput::Client { call, request, timeout_ns } => self.route(node, call, request, timeout_ns),
+            NodeInput::Peer { from, group, message } => self.on_message((from, node), group, message),
+            NodeInput::LogMessage { from, group, number } => self.on_log_message(from, node, group, number),
+            NodeInput::Answer(Waiter { router, call, request }, outcome) => {
+                let ballot = self.node(node).replicas[&request.group].ballot();
+                let traffic = request.traffic();
+                self.send((node, router), request.group, Message::Answer { call, outcome, ballot, traffic });
+            }
+            NodeInput::Synced => {
+                self.node(node).logs.values().for_each(Log::end_sync);
+                self.node(node).is_syncing = false;
+                self.step_all(node, Replica::on_synced);
+            }
+            NodeInput::Tick => {
+                self.step_all(node, Replica::tick);
+                self.schedule_input(self.round_ns(), node, NodeInput::Tick);
+            }
+            NodeInput::Unanswered { call } => self.on_unanswered(node, call),
+        }
+    }
+
+    pub(super) fn on_message(
+        &mut self,
+        (from, node): (NodeIndex, NodeIndex),
+        group: usize,
+        message: Message,
+    ) {
+        let label = message.label();
+        self.meter.add_to_digest(&[from.index().into(), group as u64, label.kind.into(), label.bytes]);
+        self.meter.add_to_digest(&label.numbers);
+        if from != node {
+            *self.meter.bytes.entry(label.traffic).or_default() += label.bytes;
+        }
+        match message {
+            Message::Paxos(message) => self.step(node, group, |replica| replica.receive(message)),
+            Message::Forward { call, request } => {
+                let reads = self.scenario.further.cluster.leader_reads.unwrap_or_default();
+                self.step(node, group, |replica| {
+                    replica.on_request(Waiter { router: from, call, request }, reads);
+                });
+            }
+            Message::Answer { call, outcome, ballot, .. } => {
+                self.on_answer(node, call, outcome);
+                self.learn_leader(node, group, ballot);
+            }
+            Message::AskIfLeader(question) => {
+                if self.node(node).replicas[&group].ballot() <= question.ballot {
+                    self.send((node, from), group, Message::StillLeader(question));
+                }
+            }
+            Message::StillLeader(question) => {
+                self.step(node, group, |replica| replica.on_confirmation(from, question));
+            }
+            Message::Elected(ballot) => self.learn_leader(node, group, ballot),
+        }
+    }
+
+    fn step_all(&mut self, node: NodeIndex, act: fn(&mut Replica)) {
+        let groups: Vec<usize> = self.node(node).replicas.keys().copied().collect();
+        groups.into_iter().for_each(|group| self.step(node, group, act));
+    }
+
+    /// Runs `act` on a replica, and executes the resulting effects.
+    pub(super) fn step(&mut self, node: NodeIndex, group: usize, act: impl FnOnce(&mut Replica)) {
+        let Node { replicas, logs, .. } = self.node(node);
+        let replica = replicas.get_mut(&group).expect("the node is a home");
+        let log = logs[&group].clone();
+        let was_leader = replica.is_leader();
+        let old_ballot = replica.ballot();
+        let old_writes = log.writes();
+        act(replica);
+        let messages = replica.take_messages();
+        let answers = replica.take_answers();
+        let ballot = replica.ballot();
+        let questions = replica.take_questions();
+        if replica.is_leader() && !was_leader {
+            self.meter.elections += 1;
+            for router in NodeIndex::all(self.nodes.len()) {
+                if !self.groups[group].homes.contains(&router) {
+                    self.send((node, router), group, Message::Elected(ballot));
+                }
+            }
+        }
+        for message in messages {
+            let to = self.groups[group].home(message.get_receiver());
+            self.send((node, to), group, Message::Paxos(message));
+        }
+        for question in questions {
+            for home in self.groups[group].homes.clone().into_iter().filter(|home| *home != node) {
+                self.send((node, home), group, Message::AskIfLeader(question));
+            }
+        }
+        for (waiter, outcome) in answers {
+            let is_read = waiter.request.put.is_none();
+            let took_ns = if is_read { self.disk_time_ns(node, DiskWork::Read) } else { 0 };
+            self.schedule_input(took_ns, node, NodeInput::Answer(waiter, outcome));
+        }
+        if ballot != old_ballot {
+            self.learn_leader(node, group, ballot);
+        }
+        if log.writes() > old_writes {
+            let begins_ns = self.node(node).written_ns.max(self.now_ns);
+            self.node(node).written_ns = begins_ns + self.disk_time_ns(node, DiskWork::Write);
+        }
+        if log.needs_sync() && !self.node(node).is_syncing {
+            self.begin_sync(node);
+        }
+    }
+
+    fn begin_sync(&mut self, node: NodeIndex) {
+        self.node(node).is_syncing = true;
+        self.node(node).logs.values().for_each(Log::begin_sync);
+        let queued_ns = self.node(node).written_ns.saturating_sub(self.now_ns);
+        let took_ns = self.disk_time_ns(node, DiskWork::Sync);
+        self.schedule_input(queued_ns + took_ns, node, NodeInput::Synced);
+    }
+
+    fn disk_time_ns(&mut self, node: NodeIndex, work: DiskWork) -> u64 {
+        let disk = &self.scenario.disk;
+        let latency = match work {
+            DiskWork::Read => &disk.read,
+            DiskWork::Write => &disk.write,
+            _ => &disk.sync,
+        };
+        self.node(node).disk_requests += u64::from(
+            work != DiskWork::Sync && self.is_fault_phase() && self.clients.is_measuring(self.now_ns),
+        );
+        let seed = self.seeds.seed(self.now_ns, EventPlace::Disk { node, work }, Subject::NONE);
+        self.disk_speeds.took_ns(node.number(), self.now_ns, latency.sample(&mut seed.draws()))
+    }
+}

@@ -1,0 +1,182 @@
+//! Observers, which stream the events of a run to the caller. Nothing in this module affects the run.
+
+mod features;
+pub(crate) mod meter;
+pub(crate) mod recorder;
+pub(super) mod snapshot;
+pub(crate) mod states;
+
+use std::borrow::Borrow;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use cartwheel_core::internal::{Input, Output};
+use cartwheel_core::time::{Instant, Now};
+use cartwheel_core::{Boot, NodeConfig};
+
+use self::recorder::Recorder;
+use super::faults::Faults;
+use crate::report::operations::OperationRow;
+use crate::scenario::file::Scenario;
+use crate::streams::Streams;
+use crate::trace::Recording;
+use crate::workload::Clients;
+use crate::workload::transcript::Transcript;
+use crate::world::agenda::{Agenda, Event};
+use crate::world::nodes::Nodes;
+
+/// The callbacks and flags through which a caller observes a run. None of them affects its course.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Observers<'a> {
+    /// Regularly updated with the simulated time, in nanoseconds.
+    pub now_ns: Option<&'a AtomicU64>,
+    /// Called regularly with the same time, for a caller that has no second thread.
+    pub on_progress: Option<&'a dyn Fn(u64)>,
+    /// Stops the run soon after it is set. The report is then meaningless.
+    pub is_stopped: Option<&'a AtomicBool>,
+    /// Called with each operation when it completes.
+    pub on_operation: Option<&'a mut dyn FnMut(&OperationRow<'_>)>,
+    /// Called with consecutive parts of the recording, for a [`TraceWriter`](crate::trace::TraceWriter).
+    pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
+    /// Whether to deliver the recording in one piece at the end, as an HTML page needs. Memory use then grows
+    /// with the run.
+    pub wants_whole_recording: bool,
+    /// Called with every start and input of every node, and the resulting outputs. That is enough to replay a
+    /// node, unless its read policy is stateful.
+    pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
+    /// Called with the [explicit scenario](Scenario::run_and_spell_out) at the end. Memory use grows with the
+    /// run.
+    pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
+    /// Called with all requests and responses at the end. Memory use grows with the run.
+    pub on_transcript: Option<&'a mut dyn FnMut(&Transcript)>,
+}
+
+/// One call into a node's core.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeStep<'a> {
+    /// The zero-based index of the node.
+    pub node: u32,
+    pub now: Now,
+    pub cause: StepCause<'a>,
+    pub outputs: &'a [Output],
+    /// The node's next timeout.
+    pub next: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum StepCause<'a> {
+    Start(&'a NodeConfig, &'a Boot),
+    Input(&'a Input),
+}
+
+/// The observers of a run, with the part of the recording that they have not received yet.
+pub(crate) struct Audience<'a> {
+    observers: Observers<'a>,
+    recorder: Option<Box<Recorder>>,
+}
+
+impl<'a> Audience<'a> {
+    pub fn new(observers: Observers<'a>, scenario: &Scenario, nodes: &Nodes, clients: &Clients) -> Self {
+        let recorder = observers.on_recording.is_some().then(|| {
+            let ring = nodes.latest_ring().with_founding_n(scenario.cluster.n);
+            Box::new(Recorder::new(
+                scenario,
+                nodes.count() as u32,
+                clients.clients() as u32,
+                (ring, nodes.rings.n),
+            ))
+        });
+        Self { observers, recorder }
+    }
+
+    pub fn recorder(&mut self) -> Option<&mut Recorder> {
+        self.recorder.as_deref_mut()
+    }
+
+    pub fn wants_steps(&self) -> bool {
+        self.observers.on_node_step.is_some()
+    }
+
+    pub fn emit_step(&mut self, step: NodeStep<'_>) {
+        if let Some(on_step) = &mut self.observers.on_node_step {
+            on_step(step);
+        }
+    }
+
+    /// Publishes the simulated time. Returns whether the run should continue.
+    pub fn note_progress(&self, now_ns: u64) -> bool {
+        self.observers.now_ns.inspect(|clock| clock.store(now_ns, Ordering::Relaxed));
+        self.observers.on_progress.inspect(|report| report(now_ns));
+        !self.observers.is_stopped.is_some_and(|flag| flag.load(Ordering::Relaxed))
+    }
+
+    pub fn emit_operation<'r, R: Borrow<OperationRow<'r>>>(&mut self, row: impl FnOnce() -> R) {
+        if let Some(on_operation) = &mut self.observers.on_operation {
+            on_operation(row().borrow());
+        }
+    }
+
+    /// Emits the next part of the recording. Call this before the first event at `now_ns`, so that
+    /// simultaneous events are not split across parts.
+    pub fn emit_recording(&mut self, now_ns: u64) {
+        if let (Some(on_recording), Some(recorder)) = (&mut self.observers.on_recording, &mut self.recorder)
+            && !self.observers.wants_whole_recording
+        {
+            on_recording(recorder.take_part(now_ns));
+        }
+    }
+
+    pub fn emit_last_part(&mut self, agenda: &Agenda, end_ns: u64) {
+        let recording = self.finish_recording(agenda, end_ns);
+        if let Some(on_recording) = &mut self.observers.on_recording {
+            on_recording(recording);
+        }
+    }
+
+    pub fn finish_recording(&mut self, agenda: &Agenda, end_ns: u64) -> Recording {
+        let Some(mut recorder) = self.recorder.take() else { return Recording::default() };
+        for (due_ns, event) in agenda.iter() {
+            match event {
+                Event::Request { request, .. } => recorder.set_request_due(request.call, due_ns),
+                Event::Response { call, .. } => recorder.set_response_due(*call, due_ns),
+                _ => {}
+            }
+        }
+        recorder.finish(end_ns)
+    }
+
+    pub fn emit_results(&mut self, scenario: &Scenario, seed: u64, clients: &Clients, faults: &Faults) {
+        self.observers.emit_results(scenario, seed, clients, faults);
+    }
+}
+
+impl Observers<'_> {
+    /// Creates the clients of `scenario`, which retain only what these observers and the checkers need.
+    pub(super) fn clients(&self, scenario: &Scenario, streams: Streams) -> Clients {
+        let mut clients = Clients::with_visits(scenario, streams);
+        clients.forgets_visits = self.on_explicit_scenario.is_none();
+        if scenario.checks_linearizability() || self.on_transcript.is_some() {
+            clients.keep_transcript(self.on_transcript.is_some());
+        }
+        clients
+    }
+
+    /// Emits the transcript and the explicit scenario at the end of a run.
+    pub(super) fn emit_results(
+        &mut self,
+        scenario: &Scenario,
+        seed: u64,
+        clients: &Clients,
+        faults: &Faults,
+    ) {
+        if let Some((on_transcript, transcript)) = self.on_transcript.as_mut().zip(clients.transcript()) {
+            on_transcript(transcript);
+        }
+        let Some(on_scenario) = &mut self.on_explicit_scenario else { return };
+        let visit = clients.visits();
+        let fault = faults.spelled_out(scenario);
+        let mut explicit = Scenario { seed: Some(seed), visit, fault, nemesis: None, ..scenario.clone() };
+        explicit.workload.requests.listed = clients.unusual_visits();
+        on_scenario(explicit);
+    }
+}

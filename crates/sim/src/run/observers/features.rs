@@ -1,0 +1,134 @@
+//! Tracking of the features that each key and each moment of a run exercises. A moment is the period between
+//! two inspections of the cluster.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::datatype::Op;
+use cartwheel_core::id::CallId;
+use cartwheel_core::version::{Policy, Value};
+use cartwheel_core::{ClientOp, ClientRequest, Key, Status};
+
+use crate::report::{Feature, FeaturePairs};
+use crate::scenario::faults::Fault;
+use crate::util::node_index::NodeIndex;
+use crate::world::nodes::Nodes;
+
+/// The features seen so far. Each set of features is a mask of [bits](Feature::bit).
+#[derive(Debug, Default)]
+pub(crate) struct Features {
+    pub pairs: FeaturePairs,
+    of_keys: BTreeMap<Key, u64>,
+    /// The writes in flight. A write counts only once it is acknowledged.
+    of_writes: BTreeMap<CallId, (Key, u64)>,
+    of_recent_keys: u64,
+    of_moment: u64,
+    ends_ns: BTreeMap<Feature, u64>,
+    /// Features that last until their node has recovered all its data.
+    of_disks: BTreeMap<NodeIndex, Feature>,
+}
+
+impl Features {
+    pub fn note(&mut self, feature: Feature) {
+        self.of_moment |= feature.bit();
+    }
+
+    pub fn note_until(&mut self, feature: Feature, end_ns: u64) {
+        self.note(feature);
+        let end = self.ends_ns.entry(feature).or_default();
+        *end = end_ns.max(*end);
+    }
+
+    pub fn note_disk(&mut self, node: NodeIndex, feature: Feature) {
+        self.of_disks.insert(node, feature);
+    }
+
+    pub fn note_key(&mut self, key: Key, features: u64) {
+        self.of_recent_keys |= features;
+        let known = self.of_keys.entry(key).or_default();
+        if features & !*known != 0 {
+            *known |= features;
+            self.pairs.meet(features, *known);
+        }
+    }
+
+    pub fn on_request(&mut self, status: Status<'_>, request: &ClientRequest) {
+        let (kind, options) = match &request.op {
+            ClientOp::Put { value: Value::Tombstone, options, .. } => (Feature::Delete, options),
+            ClientOp::Put { options, .. } => (Feature::PlainValue, options),
+            ClientOp::Update { op: Op::Counter(_), options, .. } => (Feature::Counter, options),
+            ClientOp::Update { op: Op::Map(_), options, .. } => (Feature::Map, options),
+            ClientOp::Update { options, .. } => (Feature::Set, options),
+            ClientOp::Merge { options, .. } => (Feature::Import, options),
+            ClientOp::Get(_) => return,
+        };
+        let props = status.effective_props_of_key(&request.key);
+        let further = [
+            (Feature::Condition, options.condition.is_some()),
+            (Feature::Expiry, kind < Feature::Delete && options.ttl.unwrap_or(props.ttl) > 0),
+            (Feature::OneValue, props.policy != Policy::KeepSiblings),
+            (Feature::FewerHomes, props.n < status.cluster().homes_per_get()),
+        ];
+        let features = further
+            .iter()
+            .filter(|(_, applies)| *applies)
+            .fold(kind.bit(), |all, (feature, _)| all | feature.bit());
+        self.of_writes.insert(request.call, (request.key.clone(), features));
+    }
+
+    pub fn on_response(&mut self, call: CallId, has_succeeded: bool) {
+        if let Some((key, features)) = self.of_writes.remove(&call).filter(|_| has_succeeded) {
+            self.note_key(key, features);
+        }
+    }
+
+    /// Records a fault that has taken effect.
+    pub fn on_fault(&mut self, now_ns: u64, fault: &Fault) {
+        match *fault {
+            Fault::Pause { lasts, .. } | Fault::Suspend { lasts, .. } => {
+                self.note_until(Feature::Pause, now_ns.saturating_add(lasts.ns()));
+            }
+            Fault::Partition { lasts, .. }
+            | Fault::PartialPartition { lasts, .. }
+            | Fault::OneWay { lasts, .. }
+            | Fault::DropAcks { lasts, .. }
+            | Fault::LateLink { lasts, .. }
+            | Fault::NarrowLink { lasts, .. } => {
+                self.note_until(Feature::BadLink, now_ns.saturating_add(lasts.ns()));
+            }
+            Fault::ReadErrors { lasts, .. }
+            | Fault::WriteErrors { lasts, .. }
+            | Fault::SyncErrors { lasts, .. }
+            | Fault::DiskFull { lasts, .. } => {
+                self.note_until(Feature::DiskErrors, now_ns.saturating_add(lasts.ns()));
+            }
+            Fault::ClockJump { .. } => self.note_until(Feature::WrongClock, u64::MAX),
+            Fault::CorruptRecord { .. } => self.note(Feature::Damage),
+            Fault::DamageDisk { node, .. } => self.note_disk(NodeIndex::from_number(node), Feature::Damage),
+            Fault::WipeDisk { node, .. } => self.note_disk(NodeIndex::from_number(node), Feature::LostDisk),
+            _ => {}
+        }
+    }
+
+    pub fn end_moment(&mut self, now_ns: u64, nodes: &Nodes) {
+        for process in nodes.iter().filter(|process| !process.is_gone()) {
+            match process.status().map(|status| status.cluster()) {
+                None => self.note(Feature::NodeDown),
+                Some(cluster) if cluster.wanted_n() > cluster.homes_per_get() => {
+                    self.of_moment |= Feature::HigherN.bit() | Feature::RingChange.bit();
+                }
+                Some(cluster) if cluster.ring.phase().is_some() => self.note(Feature::RingChange),
+                Some(_) => {}
+            }
+        }
+        if self.of_disks.values().filter(|feature| **feature == Feature::OldCopy).count() > 1 {
+            self.note(Feature::SeveralOldCopies);
+        }
+        let lasting = self.of_disks.values().chain(self.ends_ns.keys());
+        let moment = lasting.fold(std::mem::take(&mut self.of_moment), |all, feature| all | feature.bit());
+        self.pairs.meet(moment, moment | std::mem::take(&mut self.of_recent_keys));
+        self.ends_ns.retain(|_, end_ns| *end_ns > now_ns);
+        let is_caught_up = |status: Status<'_>| status.serves() && status.recovering() == 0;
+        self.of_disks
+            .retain(|node, _| !nodes[*node].is_gone() && !nodes[*node].status().is_some_and(is_caught_up));
+    }
+}

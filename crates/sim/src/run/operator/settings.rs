@@ -1,0 +1,157 @@
+//! Simulated operators who change bucket properties and types, each at the node that the scenario specifies.
+
+use cartwheel_core::bucket::{Bucket, Props, TypeError};
+use cartwheel_core::id::CallId;
+use cartwheel_core::membership::PlanError;
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Key};
+
+use super::{Command, Console, Operator, RETRY_NS};
+use crate::report::Feature;
+use crate::scenario::counter::Counter;
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
+use crate::scenario::{QuorumSpec, TypeStep};
+use crate::util::node_index::NodeIndex;
+use crate::world::agenda::{Event, Origin};
+use crate::world::nodes::process::Process;
+
+#[derive(Debug)]
+pub(crate) struct SettingTask {
+    node: NodeIndex,
+    op: AdminOp,
+    /// `None` if the setting does not come from a fault.
+    origin: Option<Origin>,
+    pub state: SettingState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SettingState {
+    /// The operator has not sent a request yet.
+    Open,
+    Requested(CallId),
+    Done,
+}
+
+impl Operator {
+    pub fn add_setting_task(
+        &mut self,
+        console: &mut Console<'_>,
+        node: NodeIndex,
+        op: AdminOp,
+        origin: Option<Origin>,
+    ) -> Option<Command> {
+        self.settings.push(SettingTask { node, op, origin, state: SettingState::Open });
+        self.attempt_setting_task(console, self.settings.len() - 1)
+    }
+
+    /// Returns the next request of a task. The task ends if its node has left, or will never become a member.
+    pub fn attempt_setting_task(&mut self, console: &mut Console<'_>, index: usize) -> Option<Command> {
+        let never_joins = self.never_joins(console.nodes, self.settings[index].node);
+        let task = &mut self.settings[index];
+        let process = &console.nodes[task.node];
+        if process.is_gone() || never_joins {
+            task.state = SettingState::Done;
+        }
+        if task.state == SettingState::Done {
+            return None;
+        }
+        let node = task.node;
+        let op = task.op.clone();
+        let is_up = process.up_since(console.agenda.now()).is_some();
+        console.agenda.schedule(RETRY_NS, Event::SettingTask { task: index });
+        if !is_up {
+            return None;
+        }
+        let call = console.calls.next_id();
+        self.settings[index].state = SettingState::Requested(call);
+        Some((node, AdminRequest { call, op }))
+    }
+
+    pub fn on_setting_reply(&mut self, console: &mut Console<'_>, reply: &AdminReply) {
+        let requested = SettingState::Requested(reply.call);
+        let is_open_creation = |task: &SettingTask| {
+            matches!(task.op, AdminOp::CreateType { .. }) && task.state != SettingState::Done
+        };
+        let has_types =
+            |process: &Process| process.status().is_none_or(|status| !status.cluster().types.is_empty());
+        let may_get_type = self.settings.iter().any(is_open_creation)
+            || console.nodes.iter().any(|process| process.exists && !process.is_gone() && has_types(process));
+        let task = self.settings.iter_mut().find(|task| task.state == requested);
+        let Some(task) = task else { return };
+        let counter = match task.op {
+            AdminOp::SetProps { .. } | AdminOp::ResetProps { .. } => Counter::PropsSet,
+            _ => Counter::TypesSet,
+        };
+        // A node that could not save an active type forgets it when it stops.
+        let is_saved = match &task.op {
+            AdminOp::CreateType { name, .. } | AdminOp::ActivateType { name } => {
+                console.nodes[task.node].disk.cluster.as_ref().is_some_and(|saved| saved.has_type(name))
+            }
+            _ => true,
+        };
+        let strike = match &reply.result {
+            Ok(_) => Ok(()),
+            Err(PlanError::Type(TypeError::AlreadyActive)) if is_saved => {
+                Err("another operator had activated the type")
+            }
+            // No retry could succeed.
+            Err(PlanError::Type(TypeError::Undefined))
+                if !may_get_type && !console.agenda.is_fault_phase() =>
+            {
+                Err("nobody had created the type")
+            }
+            Err(PlanError::Props(_)) => {
+                Err("the properties were invalid, perhaps only together with earlier ones")
+            }
+            // The next attempt is already scheduled.
+            Err(_) => return,
+        };
+        task.state = SettingState::Done;
+        task.origin.into_iter().for_each(|origin| console.fault_log.note(origin, strike));
+        if strike.is_ok() {
+            console.meter.count(counter);
+            console.meter.features.note(Feature::PropsChange);
+            console.meter.on_setting_changed(console.agenda.now());
+        }
+    }
+}
+
+/// Returns the node that `fault` specifies, and the request to send to it.
+pub fn setting_of(scenario: &Scenario, fault: &Fault) -> Option<(NodeIndex, AdminOp)> {
+    let (node, op) = match *fault {
+        Fault::SetBucketProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. }
+        | Fault::SetProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. } => {
+            let n_val = if let Fault::SetBucketProps { n_val, .. } = *fault { n_val } else { None };
+            let props = Props { n_val, node_confirms, allow_mult, last_write_wins, ..Props::default() };
+            (node, AdminOp::SetProps { bucket: bucket_of(scenario, bucket), props })
+        }
+        Fault::SetQuorums { node, bucket, r, w, pr, pw, dw, notfound_ok, basic_quorum, .. } => {
+            let [r, w, pr, pw, dw] = [r, w, pr, pw, dw].map(|quorum| quorum.map(|QuorumSpec(quorum)| quorum));
+            let props = Props { r, w, pr, pw, dw, notfound_ok, basic_quorum, ..Props::default() };
+            (node, AdminOp::SetProps { bucket: bucket_of(scenario, bucket), props })
+        }
+        Fault::ResetProps { node, bucket, .. } => {
+            (node, AdminOp::ResetProps { bucket: bucket_of(scenario, bucket) })
+        }
+        Fault::SetType { node, ref name, step, node_confirms, .. } => {
+            (node, type_op(name, step, node_confirms))
+        }
+        _ => return None,
+    };
+    Some((NodeIndex::from_number(node), op))
+}
+
+pub fn bucket_of(scenario: &Scenario, number: u32) -> Bucket {
+    let name = scenario.workload.kind.bucket(number).into_bytes();
+    Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name }
+}
+
+fn type_op(name: &str, step: TypeStep, node_confirms: Option<u8>) -> AdminOp {
+    let name = name.as_bytes().to_vec();
+    let props = Props { node_confirms, ..Props::default() };
+    match step {
+        TypeStep::Create => AdminOp::CreateType { name, props },
+        TypeStep::Activate => AdminOp::ActivateType { name },
+        TypeStep::Update => AdminOp::SetTypeProps { name, props },
+    }
+}

@@ -1,0 +1,293 @@
+//! Execution of the nodes' storage requests on their disks, with latencies, errors and syncs.
+
+use cartwheel_core::Key;
+use cartwheel_core::internal::{Change, Input, StorageCompletion, StorageOp, StorageRequest, Update};
+use cartwheel_core::replica::UpdateError;
+use cartwheel_core::storage::{StorageError, Ticket};
+use cartwheel_core::time::WallTime;
+
+use crate::oracles::evidence::facts::KeyFact;
+use crate::oracles::evidence::limits::is_too_large;
+use crate::report::states::State;
+use crate::run::Simulator;
+use crate::run::faults::target::FaultTarget;
+use crate::scenario::Span;
+use crate::scenario::counter::Counter;
+use crate::streams::Draws;
+use crate::util::node_index::NodeIndex;
+use crate::world::agenda::event_seeds::{DiskWork, Subject};
+use crate::world::agenda::{Agenda, Event};
+use crate::world::disk::device::{Job, latency_of, work};
+use crate::world::disk::errors::ErrorRate;
+
+/// How long a node stays down after its disk has failed and stopped accepting updates.
+const DISK_FAILURE_DOWNTIME: Span = Span::from_ms(500);
+
+impl Simulator<'_> {
+    /// Schedules a storage request. Only updates queue behind each other, unless the disk is simulated as a
+    /// single device.
+    #[inline(always)]
+    pub fn submit(&mut self, node: NodeIndex, request: StorageRequest) {
+        let is_counted = matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. })
+            && self.agenda.is_fault_phase()
+            && self.clients.is_measuring(self.agenda.now());
+        self.nodes[node].disk_requests += u64::from(is_counted);
+        if let StorageOp::Apply { .. } = request.op {
+            self.nodes[node].queued_updates.push_back(request.ticket);
+        }
+        if self.scenario.disk.device.is_some() {
+            self.nodes[node].device.enqueue(request);
+            return self.start_next_job(node);
+        }
+        let mut draws = storage_draws(&mut self.agenda, node, &request.op);
+        let took = latency_of(&self.scenario.disk, &request.op).sample(&mut draws);
+        let is_update = matches!(request.op, StorageOp::Apply { .. });
+        let begins_ns = self.agenda.now().max(if is_update { self.nodes[node].disk_free_at } else { 0 });
+        let took = self.disk_speeds.took_ns(node.number(), begins_ns, took);
+        self.oracle.facts.on_disk_work(self.agenda.now(), node, Some(&request.op), took);
+        let process = &mut self.nodes[node];
+        if let StorageOp::Read { .. } = request.op {
+            process.read_took_ns = took;
+            // A real read can return what a later update, or a later read, has already overtaken.
+            if draws.below(2) == 0 {
+                let completion = process.disk.execute(request.ticket, request.op.clone(), false);
+                process.early_reads.push((request.ticket, completion));
+            }
+        }
+        let at = begins_ns + took;
+        if is_update {
+            process.disk_free_at = at;
+        }
+        self.agenda.schedule_at(at, Event::Storage { node, start: process.starts, request });
+    }
+
+    pub fn on_storage(&mut self, node: NodeIndex, start: u32, request: StorageRequest) {
+        let process = &mut self.nodes[node];
+        if process.starts != start || process.node.is_none() {
+            return;
+        }
+        let StorageRequest { ticket, op } = request;
+        self.oracle.facts.queues.on_completed(self.agenda.now(), node, ticket);
+        if matches!(op, StorageOp::Apply { .. }) && process.take_update(ticket, 0).is_none() {
+            return self.finish_job(node);
+        }
+        let early = process.early_reads.extract_if(.., |(read, _)| *read == ticket).next();
+        let rate = process.disk_errors.rate_of(&op);
+        let fails = self.fails(node, rate, classify(&op).1);
+        let completion = match op {
+            StorageOp::Read { .. } if !fails && let Some((_, completion)) = early => completion,
+            StorageOp::Apply { key, update } if !fails => {
+                StorageCompletion::Applied { ticket, result: self.apply(node, ticket, &key, &update) }
+            }
+            StorageOp::Scan { scan } if !fails && let Some(host) = &self.host => StorageCompletion::Found {
+                ticket,
+                result: Ok(self.nodes[node].disk.scan(&scan, host.indexer)),
+            },
+            // An application's values may keep expiring for days, so their homes would never agree. Reads
+            // still hide them.
+            StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.agenda.is_fault_phase() => {
+                self.nodes[node].disk.execute(
+                    ticket,
+                    StorageOp::ScanExpired { now: WallTime(0), stamped_by: WallTime(0), limit },
+                    fails,
+                )
+            }
+            op => self.nodes[node].disk.execute(ticket, op, fails),
+        };
+        if let StorageCompletion::Applied { result: Err(error), .. }
+        | StorageCompletion::Read { result: Err(error), .. }
+        | StorageCompletion::Saved { result: Err(error), .. } = completion
+            && (fails || error == StorageError::Corrupt)
+        {
+            self.oracle.facts.on_disk_fault(node, self.agenda.now(), self.agenda.now());
+        }
+        self.finish_job(node);
+        self.report_own_load(node);
+        self.handle(node, Input::Storage(completion));
+    }
+
+    /// Fails an update immediately, unless it is the one that the disk is stuck on. The real store cannot
+    /// cancel that one either.
+    pub fn cancel_update(&mut self, node: NodeIndex, start: u32, ticket: Ticket) {
+        let process = &mut self.nodes[node];
+        if process.starts == start && process.take_update(ticket, 1).is_some() {
+            self.oracle.facts.queues.on_completed(self.agenda.now(), node, ticket);
+            let result = Err(StorageError::Failed);
+            self.handle(node, Input::Storage(StorageCompletion::Applied { ticket, result }));
+        }
+    }
+
+    /// Decides whether a disk operation fails, and counts it if so.
+    fn fails(&mut self, node: NodeIndex, (rate, counter): (ErrorRate, Counter), subject: Subject) -> bool {
+        let fails = self.agenda.now() < rate.until_ns
+            && self.agenda.disk_draws(node, DiskWork::Fail, subject).below(rate.one_in.into()) == 0;
+        if let Some(origin) = rate.origin.filter(|_| fails) {
+            self.meter.count(counter);
+            self.faults.log.note(origin, Ok(()));
+        }
+        fails
+    }
+
+    fn apply(
+        &mut self,
+        node: NodeIndex,
+        ticket: Ticket,
+        key: &Key,
+        update: &Update,
+    ) -> Result<Result<Change, UpdateError>, StorageError> {
+        let disk = &mut self.nodes[node].disk;
+        let before = disk.read(key).clone();
+        let result = disk.try_apply(ticket, key, update).inspect_err(|error| {
+            if *error == StorageError::Failed {
+                self.meter.count(Counter::RecordsTooLarge);
+                self.oracle.facts.note(self.agenda.now(), key, KeyFact::TooLarge);
+            }
+        })?;
+        if let Ok(change) = &result {
+            if self.nodes[node].disk.log.ends_with_delta() {
+                self.note_state(node, State::LargeValueChanged, None);
+            }
+            self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));
+            self.checkpoints.note_stored_state(
+                self.agenda.now(),
+                &self.clients,
+                &mut self.oracle,
+                node,
+                key,
+                &change.siblings,
+            );
+        } else if let Some(write) = update.write()
+            && is_too_large(&self.scenario.cluster, &self.nodes[node].disk, key, update)
+        {
+            self.oracle.facts.too_large.insert(write.request, self.agenda.now());
+        }
+        self.record(|recorder, snapshot| {
+            recorder.record_update(snapshot, node, key, &before, update, &result);
+        });
+        self.begin_sync(node);
+        Ok(result)
+    }
+
+    pub fn begin_sync(&mut self, node: NodeIndex) {
+        if self.scenario.disk.device.is_some() {
+            self.nodes[node].device.enqueue_sync();
+            return self.start_next_job(node);
+        }
+        if self.write_batch(node) {
+            let start = self.nodes[node].starts;
+            let took = self.scenario.disk.sync.sample(&mut self.agenda.disk_draws(
+                node,
+                DiskWork::Sync,
+                Subject::NONE,
+            ));
+            let took = self.disk_speeds.took_ns(node.number(), self.agenda.now(), took);
+            self.oracle.facts.on_disk_work(self.agenda.now(), node, None, took);
+            self.agenda.schedule(took, Event::Synced { node, start });
+        }
+    }
+
+    /// Writes a batch to the journal. Returns whether a sync must be scheduled.
+    fn write_batch(&mut self, node: NodeIndex) -> bool {
+        let written = self.nodes[node].disk.write_batch();
+        written.unwrap_or_else(|_| {
+            _ = self.crash(node, DISK_FAILURE_DOWNTIME);
+            false
+        })
+    }
+
+    pub fn on_synced(&mut self, node: NodeIndex, start: u32) {
+        let process = &self.nodes[node];
+        if process.starts != start || process.node.is_none() {
+            return;
+        }
+        let errors = (process.disk_errors.syncs, Counter::SyncErrors);
+        let fails = self.fails(node, errors, Subject::NONE);
+        // The journal then writes the batch to a new file, whose sync can fail too.
+        let fails_again = fails && self.fails(node, errors, Subject::number(1));
+        let Some(Ok(through)) = (!fails_again).then(|| self.nodes[node].disk.log.sync(fails)) else {
+            _ = self.crash(node, DISK_FAILURE_DOWNTIME);
+            return;
+        };
+        self.finish_job(node);
+        if let Some(through) = through {
+            if self.scenario.disk.device.is_none() {
+                self.begin_sync(node);
+            }
+            self.report_durable_commits(node);
+            self.handle(node, Input::Storage(StorageCompletion::Synced { through }));
+        }
+    }
+
+    pub fn report_durable_commits(&mut self, node: NodeIndex) {
+        let commits = self.nodes[node].disk.log.known_synced();
+        self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
+    }
+
+    fn finish_job(&mut self, node: NodeIndex) {
+        self.nodes[node].device.is_busy = false;
+        self.start_next_job(node);
+    }
+
+    fn start_next_job(&mut self, node: NodeIndex) {
+        let disk_spec = &self.scenario.disk;
+        let Some(spec) = &disk_spec.device else { return };
+        let start = self.nodes[node].starts;
+        while let Some(job) = self.nodes[node].device.next_job() {
+            let (took, event) = match job {
+                // A cancelled update takes no time.
+                Job::Request(request)
+                    if matches!(request.op, StorageOp::Apply { .. })
+                        && self.nodes[node].queued_updates.binary_search(&request.ticket).is_err() =>
+                {
+                    continue;
+                }
+                Job::Request(request) => {
+                    let (accesses, records, bytes) = work(&self.nodes[node].disk, &request.op);
+                    let mut draws = storage_draws(&mut self.agenda, node, &request.op);
+                    let latency = latency_of(disk_spec, &request.op);
+                    let waits: u64 = (0..accesses).map(|_| latency.sample(&mut draws)).sum();
+                    let took = waits + records as u64 * spec.scanned.ns() + bytes * spec.kib.ns() / 1_024;
+                    (took, Event::Storage { node, start, request: *request })
+                }
+                Job::Sync => {
+                    if !self.write_batch(node) {
+                        continue;
+                    }
+                    let mut draws = self.agenda.disk_draws(node, DiskWork::Sync, Subject::NONE);
+                    (disk_spec.sync.sample(&mut draws), Event::Synced { node, start })
+                }
+            };
+            let took = self.disk_speeds.took_ns(node.number(), self.agenda.now(), took);
+            let op = if let Event::Storage { request, .. } = &event { Some(&request.op) } else { None };
+            self.oracle.facts.on_disk_work(self.agenda.now(), node, op, took);
+            if let Some(StorageOp::Read { .. }) = op {
+                self.nodes[node].read_took_ns = took;
+            }
+            self.nodes[node].device.is_busy = true;
+            self.agenda.schedule(took, event);
+        }
+    }
+}
+
+fn storage_draws(agenda: &mut Agenda, node: NodeIndex, op: &StorageOp) -> Draws {
+    let (work, subject) = classify(op);
+    agenda.disk_draws(node, work, subject)
+}
+
+/// Classifies `op`, for deriving its random numbers.
+fn classify(op: &StorageOp) -> (DiskWork, Subject) {
+    match op {
+        StorageOp::Read { key } => (DiskWork::Read, Subject::key(key)),
+        StorageOp::Apply { key, .. } => (DiskWork::Write, Subject::key(key)),
+        StorageOp::ScanHints { home, .. } => (DiskWork::ScanHints, Subject::number(home.0 as u32)),
+        StorageOp::TreeHashes { partition, .. } => (DiskWork::TreeHashes, Subject::number(partition.0)),
+        StorageOp::LeafKeys { partition, .. } => (DiskWork::LeafKeys, Subject::number(partition.0)),
+        StorageOp::ScanPartition { partition, .. } => (DiskWork::ScanPartition, Subject::number(partition.0)),
+        StorageOp::ScanTombstones { .. } => (DiskWork::ScanTombstones, Subject::NONE),
+        StorageOp::ScanExpired { .. } => (DiskWork::ScanExpired, Subject::NONE),
+        StorageOp::Names { .. } => (DiskWork::Names, Subject::NONE),
+        StorageOp::SaveCluster { .. } => (DiskWork::SaveCluster, Subject::NONE),
+        StorageOp::Occupied => (DiskWork::Occupied, Subject::NONE),
+        StorageOp::Scan { .. } => (DiskWork::Scan, Subject::NONE),
+    }
+}

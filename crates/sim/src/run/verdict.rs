@@ -1,0 +1,282 @@
+//! Checks the disks against what clients wrote, and gives the guarantee checkers their view of a run: the
+//! requests, the faults and the final reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{
+    Copies, Copy, Delays, DivergedKey, History, Judgement, KeyHistory, KeyKind, LostWrite, Observations,
+    Outage, Outcome, Part, ServiceLog, Verdict, Violation, ViolationKind, judge_guarantees, judge_service,
+};
+use cartwheel_core::Key;
+use cartwheel_core::version::{Policy, Siblings, Version};
+
+use super::checkpoints::Checkpoints;
+use crate::oracles::Oracle;
+use crate::report::{CONVERGE, Report, Violations};
+use crate::run::faults::Faults;
+use crate::run::observers::meter::Meter;
+use crate::scenario::KindSpec;
+use crate::scenario::counter::Counter;
+use crate::scenario::file::Scenario;
+use crate::scenario::promise::Promise;
+use crate::util::node_index::NodeIndex;
+use crate::workload::Clients;
+use crate::world::agenda::Agenda;
+use crate::world::network::{LinkFault, Network};
+use crate::world::nodes::Nodes;
+
+/// The state of a run, borrowed for checking. Checking may complete and trim the run's records, but cannot
+/// schedule an event or change a node.
+pub(crate) struct Evidence<'a> {
+    pub scenario: &'a Scenario,
+    pub agenda: &'a Agenda,
+    pub nodes: &'a Nodes,
+    pub faults: &'a Faults,
+    pub network: &'a mut Network,
+    pub clients: &'a mut Clients,
+    pub oracle: &'a mut Oracle,
+    pub meter: &'a mut Meter,
+}
+
+impl Evidence<'_> {
+    /// Checks the disks against the clients' writes, and finalizes the findings and counters.
+    pub fn check_disks(&mut self, checkpoints: &Checkpoints) -> Verdict {
+        let undone = self.clients.undo(&self.faults.undone_periods());
+        let mut history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
+        // If `settle` ran out, a write that is still pending may have superseded acknowledged ones.
+        self.clients.pending_writes().for_each(|write| history.record(write));
+        let copies = self.copies(self.scenario.cluster.converges());
+        let mut verdict = self.check_history(&history, &copies);
+        self.note_lost(&verdict.lost);
+        verdict.diverged = self.diverged_keys();
+        let deletes = history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked);
+        for (counter, count) in [
+            (Counter::MessagesLost, self.network.lost),
+            (Counter::MessagesDuplicated, self.network.duplicated),
+            (Counter::MessagesDelayed, self.network.delayed),
+            (Counter::RequestsDoneTwice, self.oracle.once_per_request.applied_twice_count()),
+            (Counter::FalseSiblingsExplained, verdict.explained),
+            (Counter::ValuesExpired, self.oracle.expiry.expired_count),
+            (Counter::Deletes, deletes.count() as u64 + checkpoints.deletes),
+        ] {
+            if count > 0 {
+                self.meter.set_counts([(counter, count)]);
+            }
+        }
+        self.meter.set_counts(self.clients.counts().clone());
+        let ring = self.nodes.latest_ring();
+        let snapshot = self.nodes.snapshot(self.agenda, self.clients.truth(), self.network);
+        let shared = self.oracle.ledger.shared_states(&snapshot);
+        self.oracle.check_change_logs(shared.iter(), &self.faults.undone_periods());
+        self.oracle.finish(&snapshot, &ring, &history, &copies, &verdict);
+        verdict
+    }
+
+    pub(crate) fn note_lost(&mut self, lost: &[LostWrite]) {
+        let key_of = |write| Some(self.clients.keys()[self.clients.truth().key_of(write)?].clone());
+        self.oracle.note_lost(self.agenda.now(), lost, key_of);
+    }
+
+    /// Returns everything the oracles found, plus sample requests that can explain a missed expectation.
+    pub fn violations(&self, verdict: &Verdict) -> Vec<Violation> {
+        let Oracle { findings, lost, request_samples, .. } = &*self.oracle;
+        let diverged = verdict.diverged.iter().take(Violations::EXAMPLES_MAX).map(|diverged| {
+            Violation::of(ViolationKind::Diverged)
+                .key(&diverged.key)
+                .found_by(CONVERGE, format!("replicas of {} differ", diverged.key))
+        });
+        let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
+        let hints = existing.flat_map(|(process, node)| {
+            process.disk.hint_index.iter().filter_map(move |(home, keys)| {
+                let key = keys.first()?;
+                let facts = Violation::of(ViolationKind::HintLeft).key(key).node(node.number());
+                let sentence = format!("{node} still has a hint with {key} for {home} at the end");
+                Some(facts.peer(NodeIndex::from_id(*home).number()).found_by(CONVERGE, sentence))
+            })
+        });
+        let found = lost.iter().chain(&findings.facts).cloned();
+        found.chain(diverged).chain(hints.take(1)).chain(request_samples.violations(self.clients)).collect()
+    }
+
+    pub(crate) fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
+        let mut verdict = self.oracle.check_history(history, copies);
+        if !verdict.lost.is_empty() {
+            self.remove_overwritten(&mut verdict.lost, copies);
+        }
+        verdict
+    }
+
+    /// Removes from `lost` the writes that a single-value bucket has dropped, and that later puts have
+    /// overwritten.
+    fn remove_overwritten(&self, lost: &mut Vec<LostWrite>, copies: &Copies) {
+        let truth = self.clients.truth();
+        let keys = self.clients.keys();
+        let until_ns = self.clients.overwritten_until_ns(|key| {
+            let copies = copies.get(&keys[key].to_string()).into_iter().flatten();
+            let mut survivors = truth.known_to(copies.flat_map(|copy| &copy.versions).copied());
+            // A delete survives the reaping of its tombstone.
+            survivors.join(&self.oracle.reaped_tombstones().shown_by(
+                truth,
+                &keys[key],
+                &Siblings::default(),
+            ));
+            survivors
+        });
+        lost.retain(|LostWrite { write, .. }| {
+            let Some((_, dropped_ns)) = self.oracle.version_drops.replacement(write.id) else { return true };
+            let Some(key) = truth.key_of(write.id) else { return true };
+            let Some(period) = self.oracle.findings.one_value.period(&keys[key]) else { return true };
+            dropped_ns < *period.start() || until_ns.get(&key).is_none_or(|ns| *ns < write.ended_ns)
+        });
+    }
+
+    /// Two homes also count as diverged if they hold different versions of the same write.
+    fn diverged_keys(&self) -> Vec<DivergedKey> {
+        let ring = self.nodes.latest_ring();
+        let keys = self.clients.keys().iter().filter(|key| !self.nodes.homes_agree_on(&ring, key));
+        let names: BTreeSet<String> = keys.map(Key::to_string).collect();
+        let copies = if names.is_empty() { Copies::new() } else { self.copies(true) };
+        copies
+            .into_iter()
+            .filter(|(key, _)| names.contains(key))
+            .map(|(key, copies)| DivergedKey { key, copies })
+            .collect()
+    }
+
+    /// Returns the final state of each key: per home if `is_by_home`, otherwise merged across its homes.
+    fn copies(&self, is_by_home: bool) -> Copies {
+        let cluster = &self.scenario.cluster;
+        let truth = self.clients.truth();
+        let ring = self.nodes.latest_ring();
+        let write = |version: &Version| {
+            truth.of_version(version).or_else(|| self.clients.log.change_of(version.request))
+        };
+        let copy = |node, state: &Siblings| Copy {
+            node,
+            versions: state.versions().iter().filter_map(write).collect(),
+        };
+        let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
+        let copies = |key: &Key| {
+            let states = self.nodes.home_states(&ring, key);
+            if is_by_home {
+                return states.map(|(home, state)| copy(home.to_string(), state)).collect();
+            }
+            let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
+            vec![copy("all homes".into(), &merged)]
+        };
+        self.clients.keys().iter().map(|key| (key.to_string(), copies(key))).collect()
+    }
+
+    pub fn judge_guarantees(&mut self, final_listings: Vec<cartwheel_check::Listing>) -> Judgement {
+        let mut observations = self.observations();
+        observations.final_listings = final_listings;
+        let histories = self.clients.take_key_histories().into_iter().enumerate();
+        observations.keys = histories.map(|(key, history)| self.with_kind(key, history)).collect();
+        judge_guarantees(&observations)
+    }
+
+    pub fn judge_service(&self, log: &ServiceLog) -> Judgement {
+        judge_service(&self.observations(), log)
+    }
+
+    /// Marks `history` as single-valued if its bucket was. `key` is a valid index only if `history` has plain
+    /// values.
+    fn with_kind(&self, key: usize, mut history: KeyHistory) -> KeyHistory {
+        if history.kind == KeyKind::Siblings
+            && let Some(period) = self.oracle.findings.one_value.period(&self.clients.keys()[key])
+        {
+            history.kind = KeyKind::OneValue(period);
+        }
+        history
+    }
+
+    /// Returns the faults and their effects so far, without any requests.
+    fn observations(&self) -> Observations {
+        let mut observations = Observations::default();
+        observations.destroyed = self.oracle.destroyed_writes(self.clients);
+        observations.forgotten = self.oracle.siblings.forgotten().clone();
+        observations.revived = self.oracle.siblings.revived.clone();
+        observations.expired = self.oracle.expiry.expired.clone();
+        let changes = self.oracle.data_types.expired.iter();
+        observations.expired.extend(changes.filter_map(|request| self.clients.log.change_of(*request)));
+        observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
+        observations.rollbacks = self.faults.undone_periods();
+        observations.delays = self.delays();
+        let internals = observations.internals.insert(self.oracle.facts.internals(self.agenda.now()));
+        let recounted = self.oracle.data_types.recounted.iter();
+        internals.recounted = recounted.filter_map(|request| self.clients.log.change_of(*request)).collect();
+        internals.message_times = self.network.outages.times.clone();
+        observations.outages = self.oracle.node_outages.until(self.agenda.now());
+        observations.outages.extend(self.network.outages.iter().map(|outage| Outage {
+            part: Part::Link(outage.link.0.number(), outage.link.1.number()),
+            period: outage.from_ns..=outage.until_ns,
+            is_total: outage.fault == Some(LinkFault::Cut),
+        }));
+        observations
+    }
+
+    pub(crate) fn delays(&self) -> Delays {
+        let cluster = &self.scenario.cluster;
+        Delays {
+            // Unused: the checkers use measured times instead.
+            write_ns: 0,
+            // A node may be tried first as the coordinator, and then as a replica.
+            try_ns: 2 * cluster.replica_timeout.ns(),
+            // Each node probes one peer per period, and a suspicion takes several periods to be confirmed.
+            detection_ns: (self.nodes.count() as u64 + 10) * cluster.swim_interval.ns(),
+            recovery_ns: cluster.hint_interval.ns() + cluster.swim_interval.ns(),
+        }
+    }
+
+    /// Returns all versions of a key on any disk, except those that a stale disk kept after their delete was
+    /// reaped.
+    pub(crate) fn state_on_disks(&self, key: usize) -> Siblings {
+        let key = &self.clients.keys()[key];
+        let truth = self.clients.truth();
+        let states = self.nodes.iter().filter(|process| process.exists).map(|process| process.disk.read(key));
+        let all = states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings));
+        let is_reaped = |write| self.oracle.reaped_tombstones().is_optional(truth, key, write);
+        let versions =
+            all.versions().iter().filter(|version| !truth.of_version(version).is_some_and(is_reaped));
+        Siblings::from_versions(versions.cloned().collect())
+    }
+
+    pub(crate) fn check_keys(&mut self, states: &BTreeMap<usize, Siblings>) -> Judgement {
+        let mut observations = self.observations();
+        for (key, state) in states {
+            let histories =
+                self.clients.log.histories_ending_with(self.clients.truth(), *key, self.agenda.now(), state);
+            observations.keys.extend(histories.into_iter().map(|history| self.with_kind(*key, history)));
+        }
+        judge_guarantees(&observations)
+    }
+}
+
+/// Returns the violations of each invariant that applies to this kind of run.
+pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Violations> {
+    let findings = &oracle.findings;
+    let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    let applies = |promise: &&Promise| match promise {
+        Promise::Merged => {
+            has_data_types
+                || scenario.further.workload.ledger_writers > Some(0)
+                || oracle.data_types.is_of_application
+        }
+        Promise::ContextTruth | Promise::HintsSuffice => !has_data_types,
+        Promise::NoUndo => !findings.one_value.is_empty(),
+        Promise::Expires => scenario.expiry.is_some() || oracle.data_types.is_of_application,
+        _ => true,
+    };
+    Promise::ALL.iter().filter(applies).map(|promise| (*promise, findings.violations(*promise))).collect()
+}
+
+impl Report {
+    /// Adds the linearizability verdict, if the scenario asks for one.
+    pub(crate) fn add_linearizability(&mut self, scenario: &Scenario, clients: &Clients) {
+        if let Some(transcript) = clients.transcript().filter(|_| scenario.checks_linearizability()) {
+            let (ruling, facts) = transcript.judge_linearizability(scenario);
+            self.oracles.insert(Self::LINEARIZABLE.into(), ruling);
+            self.judgement.violations.extend(facts);
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The history of changes to one data type, for the checkers.
+//!
+//! From the outside, the checkers can follow a counter or a set as long as nothing deletes it. Any other
+//! history is opaque to them, and only the `Merged` oracle checks its value.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use cartwheel_check::{Change, KeyHistory, KeyKind, Read, Reading, Write, WriteId};
+use cartwheel_core::datatype::{MergedValue, Op, SetOp};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Siblings;
+
+use crate::workload::changes::{Path, counter_value, elements};
+use crate::workload::log::text;
+
+#[derive(Debug)]
+pub struct ChangeHistory {
+    pub history: KeyHistory,
+    /// Removes for which, if they were applied, no client knows which adds of their elements they observed.
+    unclear_removes: BTreeMap<RequestId, Vec<String>>,
+    unclear_elements: BTreeSet<String>,
+}
+
+fn kind_of(op: &Op) -> KeyKind {
+    match op {
+        Op::Counter(_) => KeyKind::Counter,
+        Op::Set(_) => KeyKind::Set,
+        Op::Map(_) | Op::Hll { .. } | Op::GSet(_) => KeyKind::Opaque,
+    }
+}
+
+impl ChangeHistory {
+    pub fn new(name: &str, first: &Op) -> Self {
+        Self {
+            history: KeyHistory::new(name, kind_of(first)),
+            unclear_removes: BTreeMap::new(),
+            unclear_elements: BTreeSet::new(),
+        }
+    }
+
+    /// Adds a change, and returns the range of its entries in the history. `read` is the state whose context
+    /// the change carries, and when a client last received it.
+    pub fn begin(
+        &mut self,
+        (client, request): (usize, RequestId),
+        op: &Op,
+        read: Option<&(Siblings, u64)>,
+        mut new_id: impl FnMut() -> WriteId,
+    ) -> Range<usize> {
+        if self.history.kind != kind_of(op) {
+            self.history.kind = KeyKind::Opaque;
+        }
+        let parts = match op {
+            Op::Counter(amount) => vec![Change::Increment(*amount)],
+            Op::Set(op) => self.parts_of(request, op, read),
+            Op::Map(_) | Op::Hll { .. } | Op::GSet(_) => vec![Change::Put],
+        };
+        let entry = |change| Write {
+            id: new_id(),
+            client: client as u32 + 1,
+            change,
+            seen: Vec::new(),
+            attempts: Vec::new(),
+        };
+        let first = self.history.writes.len();
+        self.history.writes.extend(parts.into_iter().map(entry));
+        first..self.history.writes.len()
+    }
+
+    fn parts_of(&mut self, request: RequestId, op: &SetOp, read: Option<&(Siblings, u64)>) -> Vec<Change> {
+        let mut parts: Vec<Change> = op.adds.iter().map(|element| Change::Add(text(element))).collect();
+        let value = read.and_then(|(state, _)| MergedValue::of_any(state));
+        for element in &op.removes {
+            let is_shown =
+                value.iter().flat_map(|merged| elements(merged, &Path::new())).any(|shown| shown == element);
+            match read.filter(|_| !op.adds.contains(element)) {
+                Some(_) if !is_shown => {}
+                Some(&(_, read_ns)) => parts.push(Change::Remove { elements: vec![text(element)], read_ns }),
+                None => self.unclear_removes.entry(request).or_default().push(text(element)),
+            }
+        }
+        parts
+    }
+
+    pub fn note_maybe_applied(&mut self, request: RequestId) {
+        self.unclear_elements.extend(self.unclear_removes.remove(&request).into_iter().flatten());
+    }
+
+    pub fn finish(self, final_read: Option<(&Read, &Siblings)>) -> KeyHistory {
+        let Self { mut history, unclear_elements, .. } = self;
+        let Some((read, state)) = final_read else { return history };
+        let is_clear = |element: &String| !unclear_elements.contains(element);
+        let merged = MergedValue::of_any(state);
+        let value = match history.kind {
+            KeyKind::Counter => Reading::Sum(merged.map_or(0, |value| counter_value(&value, &Path::new()))),
+            KeyKind::Set => Reading::Elements(
+                merged
+                    .iter()
+                    .flat_map(|value| elements(value, &Path::new()))
+                    .map(text)
+                    .filter(is_clear)
+                    .collect(),
+            ),
+            _ => return history,
+        };
+        history.writes.retain(|write| match &write.change {
+            Change::Add(element) => is_clear(element),
+            Change::Remove { elements, .. } => elements.iter().all(is_clear),
+            _ => true,
+        });
+        history.final_reads.push(Read { value, ..*read });
+        history
+    }
+}

@@ -1,0 +1,231 @@
+//! The state of one client, and of its pending request.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use cartwheel_check::WriteId;
+use cartwheel_core::datatype::Op;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::{Context, Value};
+use cartwheel_core::{Answer, ClientOp, Condition, Key, Quorum};
+
+use super::arrivals::Arrivals;
+use crate::scenario::{CrashSpec, RequestKind, Span, UnusualVisit, VisitSpec};
+use crate::streams::{Component, Stream, Streams};
+
+/// One attempt of a request. A retry has the same `request` ID.
+#[derive(Clone, Debug)]
+pub struct OutgoingRequest {
+    /// The zero-based index of the node.
+    pub node: usize,
+    pub request: RequestId,
+    pub key: Key,
+    pub op: ClientOp,
+    /// The delay after which the client crashes, unless it has received the response by then.
+    pub crash_after: Option<Span>,
+    /// The timeout, or `None` for the node's `request_timeout`.
+    pub timeout: Option<Span>,
+}
+
+#[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "programs match on `Ask`, and a step is not stored")]
+pub enum NextStep {
+    Ask(OutgoingRequest),
+    /// The client starts a visit after this many nanoseconds.
+    Think(u64),
+    /// The client has no more visits to make.
+    Rest,
+}
+
+#[derive(Debug)]
+pub struct Client {
+    pub stream: Stream,
+    /// The random numbers that determine when the client crashes.
+    pub outages: Stream,
+    pub arrivals: Arrivals,
+    /// The stream for open-loop arrivals, separate so that they do not depend on any response.
+    pub arrival_stream: Option<Box<Stream>>,
+    /// The visit that the idle client is waiting for.
+    pub arrival: Option<Arrival>,
+    /// The value size that a request file specifies for the current visit.
+    pub size: Option<u32>,
+    /// The node that last responded to the client.
+    pub last_node: Option<usize>,
+    /// The delay before the client sends its retry.
+    pub backoff_ns: u64,
+    /// The keys that the client must preload before its first visit.
+    pub to_load: VecDeque<u32>,
+    /// Whether the current visit preloads a key, in which case its request is excluded from the statistics.
+    pub is_loading: bool,
+    pub requests: u64,
+    pub pending: Option<PendingRequest>,
+    /// The remaining visits, if the scenario lists them.
+    pub script: VecDeque<VisitSpec>,
+    /// The current visit, as listed in the scenario or as far as it has been generated.
+    pub plan: Option<VisitSpec>,
+    /// How the current visit deviates from a normal one.
+    pub unusual: UnusualVisit,
+    /// The latest state that the client has seen of each key, for workloads that update without reading
+    /// first.
+    pub memory: BTreeMap<usize, KeyView>,
+    /// An earlier read of each key with its time, for writes with a stale or a foreign context.
+    pub earlier_reads: BTreeMap<usize, (Answer, u64)>,
+}
+
+impl Client {
+    pub fn new(client: u32, arrivals: Arrivals, streams: Streams) -> Self {
+        Self {
+            stream: streams.stream(Component::Client { client }),
+            outages: streams.stream(Component::Outages { client }),
+            arrival_stream: matches!(arrivals, Arrivals::Open { .. })
+                .then(|| Box::new(streams.of_arrival(client, u64::MAX))),
+            arrivals,
+            arrival: None,
+            size: None,
+            last_node: None,
+            backoff_ns: 0,
+            to_load: VecDeque::new(),
+            is_loading: false,
+            requests: 0,
+            pending: None,
+            script: VecDeque::new(),
+            plan: None,
+            unusual: UnusualVisit::default(),
+            memory: BTreeMap::new(),
+            earlier_reads: BTreeMap::new(),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Arrival {
+    pub at_ns: u64,
+    /// Whether the visit arrived within `duration`, while its client was busy.
+    pub is_waiting: bool,
+    /// The key, kind and size, if the visit is a row of a request file.
+    pub row: Option<(u32, RequestKind, Option<u32>)>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct KeyView {
+    pub context: Context,
+    pub writes: BTreeSet<WriteId>,
+}
+
+impl KeyView {
+    pub fn condition(&self) -> Condition {
+        if self.writes.is_empty() {
+            Condition::NoneMatch
+        } else {
+            Condition::NotModified(self.context.clone())
+        }
+    }
+}
+
+/// The state of a request across all its attempts.
+#[derive(Debug)]
+pub struct PendingRequest {
+    pub key: usize,
+    /// The arrival time of the visit, which may be earlier than the first attempt.
+    pub began_ns: u64,
+    pub first_sent_ns: u64,
+    /// How long the client was down during the request.
+    pub down_ns: u64,
+    /// The unique ID of the request. The nodes receive `sent_id`, which other writes may share.
+    pub request: RequestId,
+    pub sent_id: RequestId,
+    /// Whether this is the second read of a delete without a context, for which one node with the key is
+    /// enough.
+    pub is_lenient: bool,
+    pub attempts: u32,
+    /// The attempts after a crash or for a lenient read, which do not count against the retry limit.
+    pub repetitions: u32,
+    /// When the last attempt started.
+    pub sent_ns: u64,
+    pub timeout: Option<Span>,
+    pub node: usize,
+    /// The node of the first attempt since the client started, and the number of retries since.
+    pub route: (usize, usize),
+    /// Whether a failed attempt may have been applied.
+    pub maybe_done: bool,
+    /// Whether the node has said that the current attempt has had no effect.
+    pub is_not_applied: bool,
+    /// The number of such attempts, which the client sends along as the client libraries do. `None` if it
+    /// does not number them, because it has crashed or its ID is not unique.
+    pub attempt_number: Option<u32>,
+    pub action: Action,
+    pub sloppy: bool,
+    pub primary: Option<Quorum>,
+    /// The crash planned for this request, if it has not happened yet.
+    pub crash: Option<CrashSpec>,
+}
+
+/// A finished request that counts in the statistics. Clients and nodes are numbered from 0.
+#[derive(Debug)]
+pub struct FinishedRequest {
+    pub client: usize,
+    pub node: usize,
+    pub key: usize,
+    pub kind: &'static str,
+    pub request: RequestId,
+    pub start_ns: u64,
+    /// When the first attempt started.
+    pub sent_ns: u64,
+    pub latency_us: u64,
+    pub attempts: u32,
+    pub outcome: &'static str,
+    pub write: Option<WriteId>,
+    pub answer: Option<Answer>,
+}
+
+impl FinishedRequest {
+    /// Describes the first request of a visit that never got to start. No node has seen it, so it has no ID.
+    pub fn missed(
+        (client, node): (usize, usize),
+        key: usize,
+        kind: &'static str,
+        (start_ns, end_ns): (u64, u64),
+    ) -> Self {
+        Self {
+            client,
+            node,
+            key,
+            kind,
+            request: RequestId(0),
+            start_ns,
+            sent_ns: end_ns,
+            latency_us: end_ns / 1_000 - start_ns / 1_000,
+            attempts: 0,
+            outcome: "missed",
+            write: None,
+            answer: None,
+        }
+    }
+}
+
+/// The purpose of a request. After a read, `more` keys follow. `Changing` is for data types.
+#[derive(Clone, Debug)]
+pub enum Action {
+    Reading { more: u32 },
+    Writing(PendingWrite),
+    Changing { op: Op, context: Option<Context> },
+}
+
+#[derive(Clone, Debug)]
+pub struct PendingWrite {
+    pub id: WriteId,
+    pub value: Value,
+    pub seen: KeyView,
+    pub edit: Edit,
+    pub what: String,
+}
+
+/// What a write does to the items that its client has read. A write's own item is its number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Edit {
+    Add,
+    Remove(u64),
+    Clear,
+    /// Replaces all items with the write's own.
+    Assign,
+    Delete,
+}

@@ -1,0 +1,166 @@
+//! The ledger's keys, and how each kind of value stores their entries.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cartwheel_core::datatype::{
+    Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Mutation, Op, SetOp, State,
+};
+use cartwheel_core::id::{NodeId, RequestId, StoreId};
+use cartwheel_core::internal::Update;
+use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
+use cartwheel_core::{ClientOp, Key, WriteOptions};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::scenario::faults::Fault;
+use crate::scenario::file::Scenario;
+
+/// A bit set of entries. Each entry has two bits, and the higher one shows that a counter counted it twice.
+pub type Entries = u64;
+
+pub const DOUBLED: Entries = 0xAAAA_AAAA_AAAA_AAAA;
+/// The number of entries that fit in an increment.
+pub const ENTRIES_MAX: u8 = 30;
+pub const PREFIX: &str = "ledger-";
+/// At this precision, each entry has a separate HyperLogLog register.
+const PRECISION: u8 = 9;
+
+/// Returns each key with its data type. The keys are in the workload's buckets, so that property changes
+/// affect them too. If the scenario has a bucket type, the last two keys use it.
+pub fn keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
+    let drops_siblings = |fault: &Fault| match *fault {
+        Fault::SetBucketProps { allow_mult, last_write_wins, .. }
+        | Fault::SetProps { allow_mult, last_write_wins, .. } => {
+            allow_mult == Some(false) || last_write_wins == Some(true)
+        }
+        _ => false,
+    };
+    let keeps_siblings = !scenario.cluster.last_write_wins && !scenario.all_faults().any(drops_siblings);
+    let [counter, set, map, gset, hll] =
+        [Kind::Counter, Kind::Set, Kind::Map, Kind::GSet, Kind::Hll].map(Some);
+    let kinds = [None, counter, set, map, None, counter, gset, map, hll, set, None];
+    let bucket_type = scenario.all_faults().find_map(|fault| match fault {
+        Fault::SetType { name, .. } => Some(name.as_bytes()),
+        _ => None,
+    });
+    let key = |(number, kind): (u32, Option<Kind>)| {
+        let bucket_type =
+            bucket_type.filter(|_| number as usize + 2 >= kinds.len()).unwrap_or(Key::DEFAULT_TYPE);
+        let bucket = scenario.workload.kind.bucket(number % scenario.workload.buckets);
+        let key = Key::typed(bucket_type, bucket.as_bytes(), format!("{PREFIX}{number}").as_bytes());
+        (key, kind.filter(|_| keeps_siblings))
+    };
+    let is_wanted = scenario.further.workload.ledger_every.is_some_and(|every| !every.is_zero());
+    (0..).zip(kinds).filter(|_| is_wanted).map(key).collect()
+}
+
+/// Returns the data types that several clients write.
+pub fn shared_keys(scenario: &Scenario) -> Vec<(Key, Option<Kind>)> {
+    let count = if scenario.further.workload.ledger_writers > Some(0) { 3 } else { 0 };
+    let data_types = keys(scenario).into_iter().filter(|(_, kind)| kind.is_some()).take(count);
+    data_types.map(|(key, kind)| (Key::new(b"shared-ledger", key.key()), kind)).collect()
+}
+
+pub fn entry(number: u8) -> Entries {
+    1 << (2 * number)
+}
+
+/// Returns the request that writes entry `number`. Only a plain value supersedes the versions in `context`.
+pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOptions) -> ClientOp {
+    let bytes = Bytes::from(vec![number]);
+    let add = SetOp { adds: vec![bytes.clone()], removes: Vec::new() };
+    let field = |op| MapOp { removes: Vec::new(), updates: vec![(bytes.clone(), op)] };
+    let op = match kind {
+        None => return ClientOp::Put { context, value: Value::Data(bytes), options },
+        Some(Kind::Counter) => Op::Counter(entry(number) as i64),
+        Some(Kind::Set) => Op::Set(add),
+        Some(Kind::GSet) => Op::GSet(add.adds),
+        Some(Kind::Hll) => Op::Hll { precision: PRECISION, adds: add.adds },
+        Some(Kind::Map) => Op::Map(field(match field_kind(number) {
+            FieldKind::Set => FieldOp::Set(add),
+            FieldKind::Counter => FieldOp::Counter(1),
+            FieldKind::Flag => FieldOp::Flag(FlagOp::Enable),
+            FieldKind::Register => FieldOp::Register(bytes.clone()),
+            FieldKind::Map => FieldOp::Map(field(FieldOp::Set(add))),
+        })),
+    };
+    ClientOp::Update { op, context: None, options: WriteOptions { condition: None, ..options } }
+}
+
+/// Returns an export from another cluster, whose first node wrote entry `number` at time `now`.
+pub fn foreign_export(kind: Option<Kind>, number: u8, now: WallTime) -> Siblings {
+    let value = match write(kind, number, Context::EMPTY, WriteOptions::default()) {
+        ClientOp::Update { op, context, .. } => WriteContent::Changed(Arc::new(Mutation { op, context })),
+        _ => Value::Data(Bytes::from(vec![number])).into(),
+    };
+    let id = xxh3_64(&[number]);
+    let request = RequestId(u128::from(id) << 64);
+    let write = Write { request, context: Context::EMPTY, value, written_at: now, expiry: Expiry::NEVER };
+    let update = Update::Coordinate {
+        write: Arc::new(write),
+        made: None,
+        mint: Actor { node: NodeId(1), store: StoreId(id), boot: 1, sequence: 0 },
+        continuous_since: 1,
+        past_entries_max: 1,
+        owed: None,
+        policy: Policy::KeepSiblings,
+        flaw: None,
+    };
+    let (_, change) = update.apply(None).expect("an empty record accepts any entry");
+    change.siblings
+}
+
+/// Returns the request that removes the entry `number` from a map or a set.
+pub fn remove(kind: Option<Kind>, number: u8, context: Option<Context>) -> ClientOp {
+    let name = Bytes::from(vec![number]);
+    let op = if kind == Some(Kind::Map) {
+        Op::Map(MapOp { removes: vec![Field { name, kind: field_kind(number) }], updates: Vec::new() })
+    } else {
+        Op::Set(SetOp { adds: Vec::new(), removes: vec![name] })
+    };
+    ClientOp::Update { op, context, options: WriteOptions { ttl: Some(0), ..WriteOptions::default() } }
+}
+
+/// Returns the type of the map field that represents entry `number`.
+fn field_kind(number: u8) -> FieldKind {
+    let kinds = [FieldKind::Set, FieldKind::Counter, FieldKind::Flag, FieldKind::Register, FieldKind::Map];
+    kinds[usize::from(number) % kinds.len()]
+}
+
+pub fn of(state: &Siblings) -> Entries {
+    let Some(value) = MergedValue::of_any(state) else {
+        let plain = state
+            .versions()
+            .iter()
+            .filter_map(|version| if let Value::Data(bytes) = &version.value { Some(bytes) } else { None });
+        return of_elements(plain);
+    };
+    match value.state() {
+        State::Counter(counter) => counter.value() as Entries,
+        State::Set(set) => of_elements(set.elements()),
+        State::GSet(set) => of_elements(set),
+        State::Map(map) => of_fields(map),
+        State::Hll(hll) => {
+            let is_added =
+                |number: &u8| hll.registers()[(xxh3_64(&[*number]) >> (64 - PRECISION)) as usize] > 0;
+            (0..ENTRIES_MAX).filter(is_added).map(entry).sum()
+        }
+    }
+}
+
+fn of_elements<'a>(elements: impl IntoIterator<Item = &'a Bytes>) -> Entries {
+    elements.into_iter().fold(0, |all, bytes| all | entry(bytes[0]))
+}
+
+fn of_fields(map: &Map) -> Entries {
+    let entries = map.0.iter().map(|(field, held)| match &held.value {
+        FieldValue::Set(set) => of_elements(set.elements()),
+        FieldValue::Counter(counter) => entry(field.name[0]) * counter.value().min(2) as Entries,
+        FieldValue::Flag(flag) => entry(field.name[0]) * Entries::from(flag.is_on()),
+        FieldValue::Register(register) => of_elements(register.value()),
+        FieldValue::Map(inner) => of_fields(inner),
+    });
+    entries.sum()
+}

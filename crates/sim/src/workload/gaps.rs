@@ -1,0 +1,80 @@
+//! Measurement of the longest time for which one key was unavailable.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use crate::util::lookup::Lookup;
+
+/// The gaps in service. A gap starts when a request is sent, and ends when any request for its key succeeds.
+/// If no request is in flight after a failure, the gap ends with that failure, unless the next request fails
+/// too.
+#[derive(Debug, Default)]
+pub(super) struct Gaps {
+    keys: Lookup<usize, KeyService>,
+    /// The key, start time and client of each request in flight.
+    waiting: BTreeSet<(usize, u64, usize)>,
+    of_client: Lookup<usize, (usize, u64)>,
+    pub longest_ns: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+struct KeyService {
+    succeeded_ns: u64,
+    /// The period spanned by the requests that have failed since then.
+    failed_ns: Option<Range<u64>>,
+}
+
+impl Gaps {
+    /// Registers a request, replacing any earlier one of `client`. After a crash, `sent_ns` is the time of
+    /// the client's restart.
+    pub fn begin(&mut self, client: usize, key: usize, sent_ns: u64) {
+        if let Some((key, sent_ns)) = self.of_client.insert(client, (key, sent_ns)) {
+            self.waiting.remove(&(key, sent_ns, client));
+        }
+        self.waiting.insert((key, sent_ns, client));
+    }
+
+    pub fn end(&mut self, client: usize, now_ns: u64, result: Result<(), ()>) {
+        let Some((key, sent_ns)) = self.of_client.remove(&client) else { return };
+        let first_ns = self.waiting.range((key, 0, 0)..).next().map_or(sent_ns, |(_, ns, _)| *ns);
+        self.waiting.remove(&(key, sent_ns, client));
+        let service = self.keys.get_or_insert_with(key, KeyService::default);
+        let first_ns = first_ns.max(service.succeeded_ns);
+        let earlier = service.failed_ns.take().filter(|failed| result.is_err() || first_ns <= failed.end);
+        let from_ns = earlier.map_or(first_ns, |failed| failed.start);
+        self.longest_ns = self.longest_ns.max(Some(now_ns.saturating_sub(from_ns)));
+        match result {
+            Ok(()) => service.succeeded_ns = now_ns,
+            Err(()) => service.failed_ns = Some(from_ns..now_ns),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the longest gap, using a separate client for each request.
+    fn longest(requests: &[(usize, Range<u64>, Result<(), ()>)]) -> Option<u64> {
+        let mut gaps = Gaps::default();
+        for now_ns in 0..100 {
+            for (client, (key, span, result)) in requests.iter().enumerate() {
+                if now_ns == span.start {
+                    gaps.begin(client, *key, now_ns);
+                } else if now_ns == span.end {
+                    gaps.end(client, now_ns, *result);
+                }
+            }
+        }
+        gaps.longest_ns
+    }
+
+    #[test]
+    fn a_gap_spans_failures_but_neither_successes_nor_the_silence_after_it() {
+        assert_eq!(longest(&[]), None);
+        assert_eq!(longest(&[(0, 10..11, Err(())), (1, 20..21, Ok(())), (0, 30..31, Err(()))]), Some(21));
+        assert_eq!(longest(&[(0, 10..20, Err(())), (0, 15..40, Ok(()))]), Some(30));
+        assert_eq!(longest(&[(0, 10..20, Err(())), (0, 90..91, Ok(()))]), Some(10));
+        assert_eq!(longest(&[(0, 40..41, Ok(())), (0, 10..50, Ok(()))]), Some(31));
+    }
+}

@@ -1,0 +1,312 @@
+//! The log of what clients send and receive, in the form that the checkers read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use cartwheel_check::{
+    Attempt, Change, Failure, KeyHistory, KeyKind, Outcome, Read, Reading, Write, WriteId,
+};
+use cartwheel_core::datatype::{DataType, MergedValue, Op};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::{Dot, Siblings};
+
+use super::changes::{self, Effect, Path};
+use super::keyspace::Keyspace;
+use super::{Obsolete, Truth};
+use crate::scenario::KindSpec;
+use crate::util::node_index::NodeIndex;
+
+#[derive(Debug)]
+pub(crate) struct RequestLog {
+    /// One history per key and entry of `fields`, or one per key for plain values.
+    pub(super) histories: Vec<KeyHistory>,
+    fields: Vec<(Path, KeyKind)>,
+    /// The history index and ID of each client's pending write.
+    pending: BTreeMap<usize, (usize, WriteId)>,
+    /// The IDs of data type changes, for which the ground truth has none.
+    pub(super) changes: BTreeMap<RequestId, WriteId>,
+    changes_begun: u64,
+    assignments: BTreeMap<Bytes, WriteId>,
+}
+
+impl RequestLog {
+    pub fn new(kind: &KindSpec, keyspace: &Keyspace) -> Self {
+        let fields =
+            if let KindSpec::DataTypes { of, .. } = kind { changes::fields(*of) } else { Vec::new() };
+        let mut histories = Vec::new();
+        for name in (0..keyspace.keys().len()).map(|key| keyspace.name(key)) {
+            if fields.is_empty() {
+                histories.push(KeyHistory::new(name, KeyKind::Siblings));
+            }
+            for (path, kind) in &fields {
+                let history = KeyHistory::new([&[name], &path[..]].concat().join("."), kind.clone());
+                histories.push_mut(history).map = (!path.is_empty()).then(|| name.into());
+            }
+        }
+        Self {
+            histories,
+            fields,
+            pending: BTreeMap::new(),
+            changes: BTreeMap::new(),
+            changes_begun: 0,
+            assignments: BTreeMap::new(),
+        }
+    }
+
+    pub fn take_histories(&mut self) -> Vec<KeyHistory> {
+        std::mem::take(&mut self.histories)
+    }
+
+    pub fn is_plain(&self, key: usize) -> bool {
+        self.fields.is_empty() && self.histories[key].kind == KeyKind::Siblings
+    }
+
+    pub fn is_written(&self, key: usize) -> bool {
+        let width = self.fields.len().max(1);
+        self.histories[key * width..][..width].iter().any(|history| !history.writes.is_empty())
+    }
+
+    pub fn writes_during(&self, period: &RangeInclusive<u64>) -> impl Iterator<Item = WriteId> {
+        let writes = self.histories.iter().flat_map(|history| &history.writes);
+        writes.filter(|write| write.overlaps(period)).map(|write| write.id)
+    }
+
+    pub fn change_of(&self, request: RequestId) -> Option<WriteId> {
+        self.changes.get(&request).copied()
+    }
+
+    pub fn begin_write(
+        &mut self,
+        client: usize,
+        history: usize,
+        id: WriteId,
+        change: Change,
+        seen: Vec<WriteId>,
+    ) {
+        let writes = &mut self.histories[history].writes;
+        self.pending.insert(client, (history, id));
+        writes.push(Write { id, client: client as u32 + 1, change, seen, attempts: Vec::with_capacity(1) });
+    }
+
+    /// Logs a change. `read` is the value whose context it carries, and when the client received that.
+    pub fn begin_change(
+        &mut self,
+        client: usize,
+        key: usize,
+        request: RequestId,
+        op: &Op,
+        read: Option<(&Siblings, u64)>,
+    ) {
+        let Some(effect) = changes::effect(op) else { return };
+        self.changes_begun += 1;
+        let id = WriteId(self.changes_begun);
+        self.changes.insert(request, id);
+        let value = read.and_then(|(state, _)| MergedValue::of_any(state));
+        let mut seen = Vec::new();
+        let (path, change) = match effect {
+            Effect::Count(path, amount) => (path, Change::Increment(amount)),
+            Effect::Add(path, element) => (path, Change::Add(text(&element))),
+            Effect::Remove(path, element) => {
+                let shown = value.iter().flat_map(|value| changes::elements(value, &path));
+                let elements = shown.filter(|shown| element.as_ref().is_none_or(|element| element == *shown));
+                let elements = elements.map(text).collect();
+                let read_ns = read.map_or(0, |(_, at_ns)| at_ns);
+                (path, Change::Remove { elements, read_ns })
+            }
+            Effect::Assign(path, assigned) => {
+                seen.extend(value.and_then(|value| self.assignment(&value, &path)));
+                self.assignments.insert(assigned, id);
+                (path, Change::Put)
+            }
+        };
+        let field =
+            self.fields.iter().position(|(of, _)| *of == path).expect("the workload knows its fields");
+        self.begin_write(client, key * self.fields.len() + field, id, change, seen);
+    }
+
+    /// Returns the write that assigned the register's value. ID 0, which no write has, stands for a value
+    /// that nobody assigned.
+    fn assignment(&self, value: &DataType, path: &Path) -> Option<WriteId> {
+        Some(self.assignments.get(&changes::register_value(value, path)?).copied().unwrap_or(WriteId(0)))
+    }
+
+    /// Returns the history index and the pending write of `client`.
+    pub fn pending_write(&self, client: usize) -> Option<(usize, &Write)> {
+        let (history, id) = *self.pending.get(&client)?;
+        Some((history, self.histories[history].writes.iter().rfind(|write| write.id == id)?))
+    }
+
+    fn attempts(&mut self, client: usize) -> Option<&mut Vec<Attempt>> {
+        let (history, id) = *self.pending.get(&client)?;
+        Some(&mut self.histories[history].writes.iter_mut().rfind(|write| write.id == id)?.attempts)
+    }
+
+    /// Logs the start of an attempt at the zero-based `node`. This and the next three methods do nothing
+    /// while `client` is reading.
+    pub fn begin_attempt(&mut self, client: usize, node: usize, began_ns: u64) {
+        let node = NodeIndex::from_position(node).number();
+        let outcome = Outcome::Unknown;
+        if let Some(attempts) = self.attempts(client) {
+            attempts.push(Attempt { node, began_ns, ended_ns: u64::MAX, outcome, failure: None });
+        }
+    }
+
+    pub fn explain_attempt(&mut self, client: usize, failure: Failure) {
+        if let Some(attempt) = self.attempts(client).and_then(|attempts| attempts.last_mut()) {
+            attempt.failure = Some(Box::new(failure));
+        }
+    }
+
+    pub fn end_attempt(&mut self, client: usize, ended_ns: u64, outcome: Outcome) {
+        if let Some(attempt) = self.attempts(client).and_then(|attempts| attempts.last_mut()) {
+            attempt.ended_ns = ended_ns;
+            attempt.outcome = outcome;
+        }
+    }
+
+    pub fn end_write(&mut self, client: usize) {
+        self.pending.remove(&client);
+    }
+
+    /// Logs a read. Only plain values are recorded, because a stale value of a data type proves nothing.
+    pub fn add_read(&mut self, truth: &Truth, key: usize, node: usize, ended_ns: u64, state: &Siblings) {
+        if self.is_plain(key) && !state.is_empty() {
+            let reads = &mut self.histories[key].reads;
+            let value = versions(truth, state);
+            if reads.last().is_none_or(|last| last.value != value) {
+                reads.push(Read { node: NodeIndex::from_position(node).number(), ended_ns, value });
+            }
+        }
+    }
+
+    pub fn add_final_read(
+        &mut self,
+        truth: &Truth,
+        key: usize,
+        node: usize,
+        ended_ns: u64,
+        state: &Siblings,
+    ) {
+        let node = NodeIndex::from_position(node).number();
+        let first = key * self.fields.len().max(1);
+        for (history, value) in (first..).zip(self.readings(truth, key, state)) {
+            self.histories[history].final_reads.push(Read { node, ended_ns, value });
+        }
+    }
+
+    /// Returns copies of the histories of `key`, with `state` as their final read.
+    pub fn histories_ending_with(
+        &self,
+        truth: &Truth,
+        key: usize,
+        ended_ns: u64,
+        state: &Siblings,
+    ) -> Vec<KeyHistory> {
+        let histories =
+            self.histories[key * self.fields.len().max(1)..].iter().zip(self.readings(truth, key, state));
+        let ending_with = |(history, value): (&KeyHistory, Reading)| {
+            let mut history = history.clone();
+            history.final_reads.push(Read { node: 1, ended_ns, value });
+            history
+        };
+        histories.map(ending_with).collect()
+    }
+
+    /// Returns the reading of `state` for each history of its key.
+    pub fn readings(&self, truth: &Truth, key: usize, state: &Siblings) -> Vec<Reading> {
+        if self.is_plain(key) {
+            return vec![versions(truth, state)];
+        }
+        let value = MergedValue::of_any(state);
+        let reading = |(path, kind): &(Path, KeyKind)| match (kind, value.iter()) {
+            (KeyKind::Counter, value) => {
+                Reading::Sum(value.map(|value| changes::counter_value(value, path)).sum())
+            }
+            (KeyKind::Set, value) => Reading::Elements(
+                value.flat_map(|merged| changes::elements(merged, path)).map(text).collect(),
+            ),
+            (_, value) => Reading::Versions(
+                value.filter_map(|merged| Some((self.assignment(merged, path)?, 0))).collect(),
+            ),
+        };
+        self.fields.iter().map(reading).collect()
+    }
+
+    /// Returns the start time of the oldest attempt that the `Writable` checker needs to examine.
+    pub fn first_failure_ns(&self) -> Option<u64> {
+        let attempts =
+            self.histories.iter().flat_map(|history| &history.writes).flat_map(|write| &write.attempts);
+        let is_open = |attempt: &&Attempt| attempt.failure.is_some() || attempt.ended_ns == u64::MAX;
+        attempts.filter(is_open).map(|attempt| attempt.began_ns).min()
+    }
+
+    /// Discards obsolete entries, which `truth` must already have forgotten.
+    pub fn forget(&mut self, truth: &Truth, obsolete: &Obsolete) {
+        for key in obsolete.floors.keys() {
+            let KeyHistory { writes, reads, .. } = &mut self.histories[*key];
+            writes.retain(|write| !truth.is_forgotten(write.id));
+            reads.retain_mut(|read| {
+                let Reading::Versions(versions) = &mut read.value else { return true };
+                versions.retain(|(write, _)| !truth.is_forgotten(*write));
+                !versions.is_empty()
+            });
+        }
+        if !obsolete.changes.is_empty() {
+            self.forget_changes(obsolete);
+        }
+    }
+
+    fn forget_changes(&mut self, obsolete: &Obsolete) {
+        let ids: BTreeSet<WriteId> =
+            obsolete.changes.iter().filter_map(|request| self.changes.remove(request)).collect();
+        let sums: BTreeMap<WriteId, i64> = obsolete
+            .sums
+            .iter()
+            .filter_map(|(request, sum)| Some((self.change_of(*request)?, *sum)))
+            .collect();
+        self.assignments.retain(|_, id| !ids.contains(id));
+        let remembered: BTreeSet<WriteId> = self.changes.values().copied().collect();
+        for KeyHistory { writes, .. } in &mut self.histories {
+            // The checker treats an add as unobserved if it started after the last read of a remove, so that
+            // remove must be kept.
+            let mut last_reads: BTreeMap<&str, (u64, WriteId)> = BTreeMap::new();
+            for write in writes.iter().filter(|write| write.outcome() == Outcome::Acked) {
+                let Change::Remove { elements, read_ns } = &write.change else { continue };
+                for element in elements {
+                    let last = last_reads.entry(element).or_insert((*read_ns, write.id));
+                    *last = (*read_ns, write.id).max(*last);
+                }
+            }
+            let needed: BTreeSet<WriteId> = last_reads.into_values().map(|(_, id)| id).collect();
+            writes.retain(|write| remembered.contains(&write.id) || needed.contains(&write.id));
+            for write in writes {
+                if let Some(sum) = sums.get(&write.id) {
+                    write.change = Change::Increment(*sum);
+                }
+            }
+        }
+    }
+}
+
+fn versions(truth: &Truth, state: &Siblings) -> Reading {
+    let tagged =
+        state.versions().iter().filter_map(|version| Some((truth.of_version(version)?, tag(version.dot))));
+    Reading::Versions(tagged.collect())
+}
+
+/// Returns a tag that, like the `ETag` of a real node, distinguishes versions and reveals nothing else.
+fn tag(dot: Dot) -> u64 {
+    let words = [dot.actor.node.0, dot.actor.store.0, dot.actor.boot, dot.actor.sequence, dot.counter];
+    xxhash_rust::xxh3::xxh3_64(words.map(u64::to_le_bytes).as_flattened())
+}
+
+/// Returns a unique text for an element. Long padding is abbreviated to its length.
+pub(crate) fn text(element: &Bytes) -> String {
+    const PADDING_MIN: usize = 64;
+    let content = element.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    match element.len() - content {
+        zeros @ PADDING_MIN.. => format!("{}\\x00×{zeros}", element[..content].escape_ascii()),
+        _ => element.escape_ascii().to_string(),
+    }
+}

@@ -1,0 +1,146 @@
+//! The plan of each visit, chosen at random or listed in the scenario. Choices are recorded, so that the run
+//! can be expanded into explicit steps.
+
+use super::clients::Clients;
+use super::contexts::happens;
+use crate::scenario::{
+    ContextSpec, CrashSpec, Latency, RequestSpec, Span, UnusualVisit, VisitAction, VisitSpec,
+};
+use crate::util::node_index::NodeIndex;
+
+/// The delay between a request and the crash of its client, if it crashes.
+const CRASH_AFTER: Latency = Latency::Exponential { min: Span::from_ns(0), mean: Span::from_ms(2) };
+
+impl Clients {
+    /// Chooses the key and action of a visit. Choices that depend on the value are made after reading it.
+    pub(super) fn draw_visit(&mut self, client: usize, now_ns: u64) -> VisitSpec {
+        let stream = &mut self.clients[client].stream;
+        let mut key = self.keyspace.choose(stream);
+        if happens(stream, self.spec.requests.blind_delete) {
+            self.clients[client].unusual.context = ContextSpec::None;
+            return plain_visit(client, now_ns, key as u32, VisitAction::Delete);
+        }
+        let intent = self.spec.kind.intent(self.spec.delete, stream);
+        if intent.inserts {
+            key = self.keyspace.insert();
+        }
+        let reads = intent.reads.min((self.keyspace.existing() - key) as u32);
+        VisitSpec { reads, ..plain_visit(client, now_ns, key as u32, intent.does) }
+    }
+
+    /// Returns a visit that preloads a key, if `client` has any left to load before the workload starts.
+    pub(super) fn load(&mut self, client: usize, now_ns: u64) -> Option<VisitSpec> {
+        let key = self.clients[client].to_load.pop_front();
+        self.clients[client].is_loading = key.is_some();
+        Some(plain_visit(client, now_ns, key?, VisitAction::AddBlindly))
+    }
+
+    /// Returns the action of the visit of `client`: the one that the scenario lists, or else `drawn`.
+    pub(super) fn choose_action(&mut self, client: usize, drawn: VisitAction) -> VisitAction {
+        let is_blind_delete = self.is_blind_delete(client);
+        let Some(plan) = &mut self.clients[client].plan else { return drawn };
+        if !self.scripted && plan.does.reads_first() && !is_blind_delete {
+            plan.does = drawn;
+        }
+        plan.does
+    }
+
+    /// Returns the item that the visit of `client` removes: the one that the scenario lists, or else `drawn`.
+    pub(super) fn choose_item(&mut self, client: usize, drawn: usize) -> usize {
+        let Some(plan) = &mut self.clients[client].plan else { return drawn };
+        if !self.scripted {
+            plan.item = if plan.does == VisitAction::Remove { drawn as u32 } else { 0 };
+            return drawn;
+        }
+        plan.item as usize
+    }
+
+    /// Returns how `client` sends its next request: as the scenario lists it, or else chosen at random.
+    pub(super) fn choose_request(&mut self, client: usize, is_read: bool) -> RequestSpec {
+        let plan = self.clients[client].plan.as_ref();
+        if self.scripted
+            && let Some(VisitSpec { read, write, .. }) = plan
+            && let Some(listed) = if is_read { *read } else { write.or(*read) }
+        {
+            return listed;
+        }
+        // A scenario may list a delete with only a `read`, whose settings then also apply to its write.
+        let (key, is_listed_as_read) = plan.map_or((0, is_read), |visit| {
+            (visit.cart as usize, is_read || (visit.does.reads_first() && visit.read.is_none()))
+        });
+        let bits = self.clients[client].stream.bits();
+        let node = NodeIndex::from_position(self.first_node(client, key, bits)).number();
+        let state = &mut self.clients[client];
+        let strict = state.stream.happens(self.spec.strict.chance());
+        let primary = state.stream.happens(self.spec.primary.chance());
+        let crash = state.outages.happens(self.spec.crash.chance()).then(|| CrashSpec {
+            after: Span::from_ns(CRASH_AFTER.sample(&mut state.outages)),
+            lasts: Span::from_ns(self.spec.restart_after.sample(&mut state.outages)),
+            node,
+        });
+        let crash = crash.map(|crash| {
+            let bits = self.clients[client].outages.bits();
+            CrashSpec { node: NodeIndex::from_position(self.first_node(client, key, bits)).number(), ..crash }
+        });
+        let state = &mut self.clients[client];
+        let mix = &self.spec.requests;
+        let timeout = mix.timeout.as_ref().map(|timeout| Span::from_ns(timeout.sample(&mut state.stream)));
+        if is_read {
+            state.unusual.read_timeout = timeout;
+        } else {
+            state.unusual.write_timeout = timeout;
+            state.unusual.reuse_id = happens(&mut state.stream, mix.reuse_id);
+        }
+        let drawn = RequestSpec { node, strict, primary, crash };
+        if let Some(plan) = &mut state.plan {
+            *(if is_listed_as_read { &mut plan.read } else { &mut plan.write }) = Some(drawn);
+        }
+        drawn
+    }
+
+    /// Returns all visits that the clients have started, in the form in which a scenario lists them.
+    pub fn visits(&self) -> Vec<VisitSpec> {
+        let in_progress = self.clients.iter().filter_map(|client| client.plan.clone());
+        let mut visits: Vec<VisitSpec> = self.finished_visits.iter().cloned().chain(in_progress).collect();
+        visits.sort_by_key(|visit| (visit.at, visit.client));
+        visits
+    }
+
+    /// Returns what was unusual about [these visits](Self::visits).
+    pub(crate) fn unusual_visits(&self) -> Vec<UnusualVisit> {
+        let in_progress =
+            self.clients.iter().filter(|client| client.plan.is_some()).map(|client| &client.unusual);
+        self.unusual_visits.values().chain(in_progress).filter(|visit| !visit.is_usual()).copied().collect()
+    }
+
+    pub(super) fn begin_visit(&mut self, client: usize, visit: VisitSpec) {
+        let state = &mut self.clients[client];
+        let listed = self.unusual_visits.remove(&(visit.at, visit.client));
+        state.unusual =
+            listed.unwrap_or(UnusualVisit { context: state.unusual.context, ..UnusualVisit::of(&visit) });
+        state.plan = Some(visit);
+    }
+
+    pub(super) fn record_finished_visit(&mut self, client: usize) {
+        let state = &mut self.clients[client];
+        let visit = state.plan.take();
+        let unusual = std::mem::take(&mut state.unusual);
+        if self.forgets_visits {
+            return;
+        }
+        self.finished_visits.extend(visit);
+        if !unusual.is_usual() {
+            self.unusual_visits.insert((unusual.at, unusual.client), unusual);
+        }
+    }
+
+    pub(super) fn is_blind_delete(&self, client: usize) -> bool {
+        self.clients[client].unusual.context == ContextSpec::None
+    }
+}
+
+pub(super) fn plain_visit(client: usize, now_ns: u64, key: u32, does: VisitAction) -> VisitSpec {
+    let at = Span::from_ns(now_ns);
+    let client = client as u32 + 1;
+    VisitSpec { at, client, cart: key, does, item: 0, reads: 1, read: None, write: None }
+}

@@ -1,0 +1,117 @@
+//! Client-side measurements of each finished request: how stale a get is, and which session guarantees it
+//! violates.
+
+use cartwheel_core::version::Siblings;
+
+use super::client::FinishedRequest;
+use super::{Clients, WriteSet};
+use crate::report::operations::{OperationRow, Staleness};
+use crate::scenario::counter::Counter;
+use crate::util::node_index::NodeIndex;
+
+/// Counts of the gets that violated a session guarantee (Terry et al., 1994).
+#[derive(Debug, Default)]
+pub(super) struct Sessions {
+    pub gets: u64,
+    pub read_your_writes: u64,
+    pub monotonic_reads: u64,
+}
+
+impl Clients {
+    /// Measures the request that [`Self::on_response`] has just ended, if any, and returns its row.
+    ///
+    /// Reaping is not visible from the outside, so a get counts as reflecting a delete if it returns nothing
+    /// that was deleted.
+    pub fn take_row(&mut self, now_ns: u64) -> Option<OperationRow<'_>> {
+        let request = self.finished.take()?;
+        let staleness = self.plain_read(&request).map(|returned| {
+            let shown = self.truth.shown_with_deletes(request.key, returned);
+            self.measure_get(&request, returned, shown, self.keeps_one_value)
+        });
+        Some(self.row(now_ns, &request, staleness))
+    }
+
+    /// Returns the response of a successful get of a plain value.
+    pub(crate) fn plain_read<'a>(&self, request: &'a FinishedRequest) -> Option<&'a Siblings> {
+        let answer =
+            request.answer.as_ref().filter(|_| request.kind == "get" && self.log.is_plain(request.key));
+        answer.map(|answer| &answer.siblings)
+    }
+
+    /// Measures the staleness of a get that reflects the writes in `shown`. If the key keeps a single value,
+    /// only writes that started after the returned one was acknowledged count as missed.
+    pub(crate) fn measure_get(
+        &mut self,
+        request: &FinishedRequest,
+        returned: &Siblings,
+        mut shown: WriteSet,
+        keeps_one_value: bool,
+    ) -> Staleness {
+        let FinishedRequest { client, key, sent_ns, .. } = *request;
+        let mut newer_from_ns = 0;
+        // A get that finds nothing counts as returning the reaped tombstone.
+        let reaped = (keeps_one_value && returned.is_empty())
+            .then(|| self.truth.latest_delete_in(key, &shown))
+            .flatten();
+        for write in self.truth.of_siblings(returned).filter(|_| keeps_one_value).chain(reaped) {
+            shown.forget_before(self.truth.place(write).unwrap_or(0));
+            newer_from_ns = newer_from_ns.max(self.truth.acknowledged_ns(write).unwrap_or(u64::MAX));
+        }
+        let mut staleness = Staleness::default();
+        for write in
+            self.truth.unseen_writes(key, client, &shown).filter(|write| write.began_ns >= newer_from_ns)
+        {
+            staleness.own_reads += u64::from(write.is_read);
+            let Some(acked_ns) = write.acknowledged_ns.filter(|ns| *ns <= sent_ns) else { continue };
+            staleness.versions += 1;
+            staleness.own_writes += u64::from(write.is_own);
+            let behind_us = sent_ns / 1_000 - acked_ns / 1_000;
+            if staleness.oldest.is_none() || behind_us > staleness.time_us {
+                staleness.oldest = Some(write.id);
+                staleness.time_us = behind_us;
+            }
+        }
+        self.truth.note_reader(client, returned);
+        self.sessions.gets += 1;
+        self.sessions.read_your_writes += u64::from(staleness.own_writes > 0);
+        self.sessions.monotonic_reads += u64::from(staleness.own_reads > 0);
+        if staleness.versions > 0 {
+            self.count(Counter::StaleReads);
+        }
+        if self.truth.has_false_conflict(returned) {
+            self.count(Counter::FalseConflicts);
+        }
+        staleness
+    }
+
+    pub(crate) fn row(
+        &self,
+        now_ns: u64,
+        finished: &FinishedRequest,
+        staleness: Option<Staleness>,
+    ) -> OperationRow<'_> {
+        let FinishedRequest {
+            client, node, key, kind, latency_us, attempts, outcome, write, request, ..
+        } = *finished;
+        let shown = finished.answer.as_ref().map(|answer| &answer.siblings);
+        OperationRow {
+            client: client as u32 + 1,
+            zone: self.sites.zone_of_client(client),
+            node: NodeIndex::from_position(node).number(),
+            key: self.key_name(key),
+            kind,
+            request,
+            start_us: finished.start_ns / 1_000,
+            sent_us: finished.sent_ns / 1_000,
+            end_us: now_ns / 1_000,
+            latency_us,
+            attempts,
+            outcome,
+            write,
+            versions: shown.map(|shown| shown.versions().len() as u32),
+            returned: shown.iter().flat_map(|shown| self.truth.of_siblings(shown)).collect(),
+            missed_write: staleness.and_then(|staleness| staleness.oldest),
+            staleness,
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! Export of a transcript as a Jepsen history, with one EDN map per line. `docs/lab/operations.md` describes
+//! the operations.
+
+use std::fmt::Display;
+use std::io::{self, Write};
+use std::ops::Range;
+
+use cartwheel_check::{Change, Outcome, Reading, WriteId};
+
+use super::{Entry, Found, Moment, Operation, Transcript};
+use crate::util::words::join;
+use crate::workload::PutCondition;
+use crate::workload::client::Edit;
+
+const NIL: &str = "nil";
+
+impl Transcript {
+    /// Writes the history, and returns the number of lines.
+    pub fn write_jepsen(&self, out: &mut dyn Write) -> io::Result<u64> {
+        let unfinished = Moment { number: u64::MAX, ns: self.latest.ns };
+        let mut events = Vec::new();
+        for entry in &self.entries {
+            events.push((entry.began, entry, None));
+            events.push((entry.end.map_or(unfinished, |(moment, _)| moment), entry, Some(entry.outcome())));
+        }
+        events.sort_by_key(|(moment, ..)| *moment);
+        // A Jepsen process runs one operation at a time, so a client needs one process per map field. The
+        // last ones make the final reads.
+        let lanes = (self.clients + 1) * self.names_per_key;
+        let mut processes: Vec<usize> = (0..lanes).collect();
+        let mut index = 0;
+        for (moment, entry, outcome) in events {
+            for field in self.fields_of(entry) {
+                let process =
+                    &mut processes[entry.client.unwrap_or(self.clients) * self.names_per_key + field];
+                let kind = match (outcome, &entry.operation) {
+                    (None, _) => "invoke",
+                    (Some(Outcome::Acked), _) => "ok",
+                    (Some(Outcome::Refused), _) | (_, Operation::Read) => "fail",
+                    (Some(Outcome::Unknown), _) => "info",
+                };
+                let (f, value) = self.function_and_value(entry, field, outcome.is_some());
+                let key = string(&self.names[entry.key * self.names_per_key + field]);
+                let mark = if entry.client.is_none() { ", :final? true" } else { "" };
+                writeln!(
+                    out,
+                    "{{:index {index}, :time {}, :type :{kind}, :process {process}, :f :{f}, :value [{key} {value}]{mark}}}",
+                    moment.ns
+                )?;
+                index += 1;
+                // In Jepsen, an operation with an unknown outcome ends its process.
+                if kind == "info" {
+                    *process += lanes;
+                }
+            }
+        }
+        Ok(index)
+    }
+
+    fn fields_of(&self, entry: &Entry) -> Range<usize> {
+        match entry.operation {
+            Operation::Change { field, .. } => field..field + 1,
+            _ => 0..self.names_per_key,
+        }
+    }
+
+    fn function_and_value(&self, entry: &Entry, field: usize, has_ended: bool) -> (&'static str, String) {
+        match &entry.operation {
+            Operation::Read => {
+                let found = entry.found.as_ref().filter(|_| has_ended);
+                ("read", found.map_or(NIL.into(), |found| self.read_value(found, field)))
+            }
+            Operation::Write { id, edit, condition } => match (edit, condition) {
+                (Edit::Add, _) => ("add", id.0.to_string()),
+                (Edit::Remove(item), _) => ("remove", item.to_string()),
+                (Edit::Clear | Edit::Delete, _) if self.has_items => ("clear", NIL.into()),
+                (Edit::Assign, _) if self.has_items => ("reset", id.0.to_string()),
+                (_, PutCondition::Replaces(old)) => {
+                    ("cas", format!("[{} {}]", self.value_of(*old), self.value_of(Some(*id))))
+                }
+                (_, PutCondition::Overwrites) => ("write", self.value_of(Some(*id))),
+            },
+            Operation::Change { id, change, .. } => match change {
+                Change::Increment(amount) => ("add", amount.to_string()),
+                Change::Add(element) => ("add", string(element)),
+                Change::Remove { elements, .. } => {
+                    ("remove", set(elements.iter().map(|element| string(element))))
+                }
+                _ => ("write", id.0.to_string()),
+            },
+        }
+    }
+
+    fn value_of(&self, write: Option<WriteId>) -> String {
+        write.filter(|write| !self.deletes.contains(write)).map_or(NIL.into(), |write| write.0.to_string())
+    }
+
+    fn read_value(&self, found: &Found, field: usize) -> String {
+        let writes: Vec<u64> = match found.fields.get(field) {
+            Some(Reading::Sum(sum)) => return sum.to_string(),
+            Some(Reading::Elements(elements)) => return set(elements.iter().map(|element| string(element))),
+            Some(Reading::Versions(versions)) => versions.iter().map(|(write, _)| write.0).collect(),
+            _ if self.has_items => return set(found.items.iter()),
+            _ => {
+                found.versions.iter().filter(|(_, is_delete)| !is_delete).map(|(write, _)| write.0).collect()
+            }
+        };
+        match writes[..] {
+            [] => NIL.into(),
+            [write] => write.to_string(),
+            _ => set(std::collections::BTreeSet::from_iter(writes)),
+        }
+    }
+}
+
+fn set(elements: impl IntoIterator<Item = impl Display>) -> String {
+    format!("#{{{}}}", join(elements, " "))
+}
+
+/// Quotes a string. EDN has no escapes for other control characters, and allows them verbatim.
+fn string(text: &str) -> String {
+    let mut quoted = String::from('"');
+    for letter in text.chars() {
+        match letter {
+            '"' | '\\' | '\n' | '\r' | '\t' => quoted.extend(letter.escape_default()),
+            _ => quoted.push(letter),
+        }
+    }
+    quoted + "\""
+}

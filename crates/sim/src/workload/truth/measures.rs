@@ -1,0 +1,125 @@
+//! Queries about the writes of a key, for measurements and checkpoints.
+
+use std::collections::BTreeSet;
+
+use cartwheel_check::WriteId;
+use cartwheel_core::version::Siblings;
+
+use super::{Truth, WriteRecord};
+use crate::workload::WriteSet;
+
+/// A write that a get does not reflect, from the point of view of the get's client.
+pub(crate) struct UnseenWrite {
+    pub id: WriteId,
+    pub began_ns: u64,
+    pub acknowledged_ns: Option<u64>,
+    pub is_own: bool,
+    pub is_read: bool,
+}
+
+impl Truth {
+    /// Records the times of a write. `acknowledged_ns` is `None` unless the client received the
+    /// acknowledgement.
+    pub(crate) fn set_times(&mut self, write: WriteId, began_ns: u64, acknowledged_ns: Option<u64>) {
+        if let Some(record) = self.writes.get_mut(&write) {
+            record.began_ns = began_ns;
+            record.acknowledged_ns = acknowledged_ns;
+        }
+    }
+
+    pub(crate) fn acknowledged_ns(&self, write: WriteId) -> Option<u64> {
+        self.get(write)?.acknowledged_ns
+    }
+
+    /// Returns the writes of `key` that are not in `shown`, although they were acknowledged or read.
+    pub(crate) fn unseen_writes(
+        &self,
+        key: usize,
+        client: usize,
+        shown: &WriteSet,
+    ) -> impl Iterator<Item = UnseenWrite> {
+        let ids = self.writes_by_key.get(&key).into_iter();
+        let ids = ids.flat_map(|of_key| of_key.public.without(shown).filter_map(|place| of_key.at(place)));
+        ids.filter_map(move |id| {
+            let WriteRecord { began_ns, acknowledged_ns, client: writer, ref readers, .. } = *self.get(id)?;
+            let is_read = readers.binary_search(&(client as u32)).is_ok();
+            Some(UnseenWrite { id, began_ns, acknowledged_ns, is_own: writer == client, is_read })
+        })
+    }
+
+    pub(crate) fn note_reader(&mut self, client: usize, state: &Siblings) {
+        for version in state.versions() {
+            let Some(write) = self.of_version(version).and_then(|id| self.writes.get_mut(&id)) else {
+                continue;
+            };
+            if let Err(place) = write.readers.binary_search(&(client as u32)) {
+                write.readers.insert(place, client as u32);
+                self.writes_by_key.entry(write.key).or_default().public.insert(write.place);
+            }
+        }
+    }
+
+    /// Returns the writes of `key` that `state` reflects, plus each delete of which it holds nothing, with
+    /// everything that the delete had seen.
+    pub(crate) fn shown_with_deletes(&self, key: usize, state: &Siblings) -> WriteSet {
+        let mut shown = self.known_in(state);
+        let ids = self.writes_by_key.get(&key).filter(|of_key| !of_key.public.is_within(&shown));
+        let floor = shown.floor();
+        let ids =
+            ids.into_iter().flat_map(|of_key| of_key.ids.iter().skip(floor.saturating_sub(of_key.first)));
+        for delete in ids.filter_map(|id| self.get(*id)).filter(|write| write.deletes) {
+            if !self.of_siblings(state).any(|write| self.is_among(write, &delete.known_writes)) {
+                shown.join(&delete.known_writes);
+            }
+        }
+        shown
+    }
+
+    pub(crate) fn latest_delete_in(&self, key: usize, writes: &WriteSet) -> Option<WriteId> {
+        let mut ids = self.writes_by_key.get(&key)?.ids.iter().rev().copied();
+        ids.find(|id| self.is_delete(*id) && self.is_among(*id, writes))
+    }
+
+    /// Returns whether the writer of one version had seen another of the versions.
+    pub(crate) fn has_false_conflict(&self, state: &Siblings) -> bool {
+        if state.versions().len() < 2 {
+            return false;
+        }
+        // A write can only have seen writes with lower IDs.
+        let mut seen = WriteSet::default();
+        let writes: BTreeSet<WriteId> = self.of_siblings(state).collect();
+        writes.iter().rev().filter_map(|id| self.get(*id)).any(|write| {
+            let is_seen = seen.contains(write.place);
+            seen.join(&write.known_writes);
+            is_seen
+        })
+    }
+
+    /// Returns the position of the oldest write of `key` that the run remembers.
+    pub(crate) fn first_place(&self, key: usize) -> usize {
+        self.writes_by_key.get(&key).map_or(0, |of_key| of_key.first)
+    }
+
+    /// Returns the position of the latest write of each key that has several.
+    pub(crate) fn last_places(&self) -> impl Iterator<Item = (usize, usize)> {
+        let with_several = self.writes_by_key.iter().filter(|(_, of_key)| of_key.ids.len() > 1);
+        with_several.map(|(key, of_key)| (*key, of_key.first + of_key.ids.len() - 1))
+    }
+
+    /// Returns the latest acknowledged write among `write` and those that its client had seen.
+    pub(crate) fn latest_acknowledged_in(&self, write: WriteId) -> Option<WriteId> {
+        let record = self.get(write)?;
+        let of_key = self.writes_by_key.get(&record.key)?;
+        let is_both =
+            |place: &usize| of_key.acknowledged.contains(*place) && record.known_writes.contains(*place);
+        of_key.at((of_key.first..=record.place).rfind(is_both)?)
+    }
+
+    /// Returns the oldest write that some but not all writers of `writes` had seen. All of `writes` must
+    /// belong to one key.
+    pub(crate) fn first_disputed(&self, writes: &BTreeSet<WriteId>) -> Option<WriteId> {
+        let by_any = self.known_to(writes.iter().copied());
+        let unseen = writes.iter().filter_map(|id| by_any.without(&self.get(*id)?.known_writes).next());
+        self.write_at(*writes.first()?, unseen.min()?)
+    }
+}

@@ -1,0 +1,339 @@
+//! The nemesis, which generates random faults that the cluster must survive.
+
+mod aimed;
+mod budget;
+pub(crate) mod coinciding;
+mod follow_up;
+
+use std::ops::RangeInclusive;
+
+pub use self::budget::Budget;
+pub(crate) use self::budget::lossy_nodes;
+use self::budget::{NO_LOSS_LEFT, fewest_homes};
+use self::follow_up::FollowUp;
+use crate::scenario::faults::{DiskDamage, Fault, Stall, Trigger};
+use crate::scenario::file::Scenario;
+use crate::scenario::nemesis::{FaultKind, NemesisSpec};
+use crate::scenario::{ClusterSpec, Span};
+use crate::streams::{Component, Stream, Streams};
+
+/// A generated fault, or the reason why there is none.
+type Draw = Result<Fault, &'static str>;
+
+const DAMAGES: [DiskDamage; 10] = [
+    DiskDamage::Page,
+    DiskDamage::Page,
+    DiskDamage::PageBeforeRecovery,
+    DiskDamage::Segment,
+    DiskDamage::BootFile,
+    DiskDamage::ClusterFile,
+    DiskDamage::PageBeforeRecovery,
+    DiskDamage::Block,
+    DiskDamage::Block,
+    DiskDamage::Table,
+];
+
+const NO_SPARE: &str = "no spare node was left";
+const TOO_FEW_MEMBERS: &str = "fewer than N members would have remained";
+const NO_LINK: &str = "the chosen nodes had no link between them";
+
+/// A generator of random faults within a [`Budget`]. The caller injects them.
+#[derive(Debug)]
+pub struct Nemesis {
+    spec: NemesisSpec,
+    stream: Stream,
+    nodes: u32,
+    /// The unused spare nodes.
+    spares: RangeInclusive<u32>,
+    /// The number of members after all requested membership changes.
+    members: u32,
+    members_min: u32,
+    /// The highest value of `node_confirms` that is valid in every bucket.
+    node_confirms_max: u8,
+    keys: u32,
+    budget: Budget,
+    next_fault: Option<(FaultKind, Fault)>,
+    /// The node of the last generated `copy_stopped`.
+    copied_node: Option<u32>,
+    follow_up: Option<FollowUp>,
+}
+
+impl Nemesis {
+    /// Creates a nemesis for a workload with `keys` keys.
+    pub fn new(spec: NemesisSpec, cluster: &ClusterSpec, keys: u32, streams: Streams) -> Self {
+        let stream = streams.stream(Component::Nemesis);
+        Self {
+            spec,
+            stream,
+            nodes: cluster.nodes,
+            spares: cluster.nodes + 1..=cluster.nodes + cluster.spares,
+            members: cluster.nodes,
+            members_min: u32::from(cluster.n),
+            node_confirms_max: cluster.n.min(2),
+            keys,
+            budget: Budget::new(cluster),
+            next_fault: None,
+            copied_node: None,
+            follow_up: None,
+        }
+    }
+
+    /// Adapts the limits to `scenario`, whose buckets can have fewer than N replicas, and whose listed faults
+    /// use up part of the budget.
+    #[must_use]
+    pub fn against(mut self, scenario: &Scenario) -> Self {
+        self.budget = Budget::left_by(scenario);
+        self.node_confirms_max = self.node_confirms_max.min(fewest_homes(scenario));
+        self
+    }
+
+    /// Samples the time until the next fault, in nanoseconds.
+    pub fn pause(&mut self) -> u64 {
+        if self.next_fault.is_some() {
+            return self.stream.below(20_000_000);
+        }
+        self.follow_up_pause().unwrap_or_else(|| exponential(&mut self.stream, self.spec.every))
+    }
+
+    /// Generates a fault that starts now, or returns `None` if the budget does not allow it.
+    ///
+    /// `up` lists the running nodes, numbered from 1. `down` is the number of nodes that are down but will
+    /// come back.
+    pub fn strike(&mut self, up: &[u32], down: usize) -> Option<Fault> {
+        self.draw(up, down).1.ok()
+    }
+
+    /// Like [`Self::strike`], but also returns the kind, and the reason if no such fault can be injected.
+    pub(crate) fn draw(&mut self, up: &[u32], down: usize) -> (FaultKind, Draw) {
+        if let Some((kind, fault)) = self.next_fault.take() {
+            return (kind, Ok(fault));
+        }
+        let (kind, fault) = match self.follow_up.take() {
+            Some(follow_up) => self.draw_follow_up(follow_up, up, down),
+            None => self.draw_fault(up, down),
+        };
+        (kind, fault.inspect(|fault| self.plan_follow_up(fault)))
+    }
+
+    fn draw_fault(&mut self, up: &[u32], down: usize) -> (FaultKind, Draw) {
+        let lasts = self.draw_duration();
+        let kind = self.draw_kind();
+        let node = up.get(self.stream.index(up.len())).ok_or("no node was up");
+        (kind, node.and_then(|node| self.fault(kind, lasts, *node, down)))
+    }
+
+    fn draw_duration(&mut self) -> Span {
+        Span::from_ns(exponential(&mut self.stream, self.spec.lasts).max(1_000_000))
+    }
+
+    fn fault(&mut self, kind: FaultKind, lasts: Span, node: u32, down: usize) -> Draw {
+        if kind == FaultKind::After {
+            return self.draw_aimed(node, down);
+        }
+        let fault = self.draw_settings(kind, lasts, node)?;
+        // The cluster cannot heal while a disk is lying or a second process is running.
+        let can_wait =
+            self.spec.losses_after_healing && !matches!(kind, FaultKind::LyingSync | FaultKind::CopyBeside);
+        match self.budget.admit(&fault, down) {
+            Err(NO_LOSS_LEFT) if can_wait => {
+                let waiting = Fault::After {
+                    at: Span::default(),
+                    event: Trigger::Healed,
+                    node: None,
+                    then: vec![fault],
+                };
+                self.budget.admit(&waiting, down).map(|()| waiting)
+            }
+            Ok(()) if kind == FaultKind::CopyStopped => {
+                self.copied_node = Some(node);
+                Ok(fault)
+            }
+            admitted => admitted.map(|()| fault),
+        }
+    }
+
+    fn draw_settings(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
+        let at = Span::default();
+        Ok(match kind {
+            FaultKind::Crash => Fault::Crash { at, lasts, node },
+            FaultKind::Kill => Fault::Kill { at, lasts, node },
+            FaultKind::WipeDisk => Fault::WipeDisk { at, lasts, node },
+            FaultKind::Restart => Fault::Restart { at, lasts, node },
+            FaultKind::RestoreDisk => Fault::RestoreDisk { at, lasts, node, back: self.draw_ms(1, 10_000) },
+            FaultKind::StartCopy => {
+                let back = self.draw_ms(1, 10_000);
+                let starts = self.draw_number(0, 3);
+                Fault::StartCopy { at, lasts, node, back, starts }
+            }
+            FaultKind::CopyBeside => Fault::CopyBeside { at, lasts, node, back: self.draw_ms(1, 10_000) },
+            FaultKind::WipeKey => Fault::WipeKey { at, node, carts: vec![self.draw_key()] },
+            FaultKind::CorruptRecord => Fault::CorruptRecord { at, node, carts: vec![self.draw_key()] },
+            FaultKind::ClockJump => {
+                Fault::ClockJump { at, node, by_ms: self.stream.between(0, 120_000) as i64 - 60_000 }
+            }
+            FaultKind::Join => Fault::Join { at, node: self.take_spare().ok_or(NO_SPARE)? },
+            FaultKind::Leave => {
+                self.may_leave().then_some(Fault::Leave { at, node }).ok_or(TOO_FEW_MEMBERS)?
+            }
+            FaultKind::Replace => self.replacement(at, node)?,
+            FaultKind::Pause => Fault::Pause { at, lasts, node },
+            FaultKind::Suspend => Fault::Suspend { at, lasts, node },
+            FaultKind::CrashLoop => Fault::CrashLoop { at, lasts, node, every: self.draw_ms(50, 1_500) },
+            FaultKind::RollingRestart => {
+                let every = self.draw_ms(100, 1_500);
+                Fault::RollingRestart { at, lasts: self.draw_ms(10, every.ns() / 1_000_000), every }
+            }
+            FaultKind::LyingSync => Fault::LyingSync { at, lasts, node },
+            FaultKind::DamageDisk => Fault::DamageDisk { at, lasts, node, what: self.pick(&DAMAGES) },
+            FaultKind::ReadErrors => Fault::ReadErrors { at, lasts, node, one_in: self.draw_number(1, 4) },
+            FaultKind::WriteErrors => Fault::WriteErrors { at, lasts, node, one_in: self.draw_number(1, 4) },
+            FaultKind::SyncErrors => Fault::SyncErrors { at, lasts, node, one_in: self.draw_number(1, 4) },
+            FaultKind::DiskFull => Fault::DiskFull { at, lasts, node },
+            FaultKind::DiskStall => {
+                let what = self.pick(&[Stall::Everything, Stall::Writes, Stall::Syncs]);
+                Fault::DiskStall { at, lasts, node, what }
+            }
+            FaultKind::SetProps => {
+                self.next_fault = self.draw_peer(node).map(|other| (kind, self.props(other)));
+                self.props(node)
+            }
+            FaultKind::Reshare => {
+                let weight = self.draw_number(1, 4) as u16;
+                let zone = self.draw_number(0, 3);
+                Fault::Reshare { at, node, weight, zone }
+            }
+            FaultKind::PowerCut => Fault::PowerCut { at, lasts },
+            FaultKind::RestoreCluster => {
+                let is_empty = self.stream.below(2) == 0 && self.budget.clone().may_lose_data(node);
+                Fault::RestoreCluster {
+                    at,
+                    lasts,
+                    back: Span::default(),
+                    empty: Vec::from_iter(is_empty.then_some(node)),
+                }
+            }
+            FaultKind::CopyStopped => {
+                let nodes = Vec::from_iter((self.stream.below(3) > 0).then_some(node));
+                Fault::CopyStopped { at, lasts, nodes }
+            }
+            FaultKind::RollBack => {
+                let node = self.copied_node.ok_or("no copy_stopped had copied a disk")?;
+                Fault::RollBack { at, lasts, nodes: vec![node] }
+            }
+            _ => self.draw_link_fault(kind, lasts, node).ok_or(NO_LINK)?,
+        })
+    }
+
+    fn draw_link_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Option<Fault> {
+        let at = Span::default();
+        Some(match kind {
+            FaultKind::Partition => Fault::Partition { at, lasts, side: self.draw_side()? },
+            FaultKind::Flapping => {
+                let every = self.draw_ms(20, 1_000);
+                Fault::Flapping { at, lasts, side: self.draw_side()?, every }
+            }
+            FaultKind::PartialPartition => Fault::PartialPartition { at, lasts, pairs: self.draw_pairs()? },
+            FaultKind::SlowNode => Fault::SlowNode { at, lasts, node, factor: self.draw_number(2, 200) },
+            FaultKind::OneWay => {
+                Fault::OneWay { at, lasts, from: vec![node], to: vec![self.draw_peer(node)?] }
+            }
+            FaultKind::DropAcks => {
+                Fault::DropAcks { at, lasts, from: vec![node], to: vec![self.draw_peer(node)?] }
+            }
+            FaultKind::LateLink => {
+                let from = vec![node];
+                let to = vec![self.draw_peer(node)?];
+                let percent = self.draw_number(5, 100);
+                let by = self.draw_ms(50, 5_000);
+                Fault::LateLink { at, lasts, from, to, percent, by }
+            }
+            _ => unreachable!("{kind:?} is not a link fault"),
+        })
+    }
+
+    fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+        from[self.stream.index(from.len())]
+    }
+
+    fn draw_number(&mut self, min: u64, max: u64) -> u32 {
+        self.stream.between(min, max) as u32
+    }
+
+    fn draw_ms(&mut self, min: u64, max: u64) -> Span {
+        Span::from_ms(self.stream.between(min, max))
+    }
+
+    fn draw_key(&mut self) -> u32 {
+        self.stream.below(u64::from(self.keys)) as u32
+    }
+
+    /// Returns a property change at `node`. It is often paired with an almost simultaneous one at another
+    /// node.
+    fn props(&mut self, node: u32) -> Fault {
+        let node_confirms = Some(self.stream.between(0, u64::from(self.node_confirms_max)) as u8);
+        let at = Span::default();
+        let bucket = 0;
+        let n_val = None;
+        let allow_mult = None;
+        let last_write_wins = None;
+        Fault::SetBucketProps { at, node, bucket, n_val, node_confirms, allow_mult, last_write_wins }
+    }
+
+    /// Takes a spare node, which counts as a member from then on.
+    fn take_spare(&mut self) -> Option<u32> {
+        let spare = self.spares.next()?;
+        self.members += 1;
+        Some(spare)
+    }
+
+    /// Returns whether a member may leave without the cluster dropping below N. If so, counts it as gone.
+    fn may_leave(&mut self) -> bool {
+        let may = self.members > self.members_min;
+        self.members -= u32::from(may);
+        may
+    }
+
+    /// Replaces `node` with a spare, or removes it if there is none. Either can lose the data on `node`.
+    fn replacement(&mut self, at: Span, node: u32) -> Draw {
+        if !self.budget.may_lose_data(node) {
+            return Err(NO_LOSS_LEFT);
+        }
+        match self.take_spare() {
+            Some(with) => {
+                self.members -= 1;
+                Ok(Fault::Replace { at, node, with })
+            }
+            None => self.may_leave().then_some(Fault::Remove { at, node }).ok_or(TOO_FEW_MEMBERS),
+        }
+    }
+
+    fn draw_kind(&mut self) -> FaultKind {
+        let weights = self.spec.weights();
+        let drawn = self.stream.weighted(weights.iter().map(|(.., weight)| u64::from(*weight)));
+        drawn.map_or(FaultKind::Crash, |index| weights[index].0)
+    }
+
+    /// Picks one side of a partition. Returns `None` if either side would be empty.
+    fn draw_side(&mut self) -> Option<Vec<u32>> {
+        let side: Vec<u32> = (1..=self.nodes).filter(|_| self.stream.below(2) == 1).collect();
+        (!side.is_empty() && side.len() < self.nodes as usize).then_some(side)
+    }
+
+    /// Picks a random node. Returns `None` if it is `node` itself.
+    fn draw_peer(&mut self, node: u32) -> Option<u32> {
+        let other = self.stream.between(1, u64::from(self.nodes)) as u32;
+        (other != node).then_some(other)
+    }
+
+    /// Picks pairs of nodes, each with probability 1/3.
+    fn draw_pairs(&mut self) -> Option<Vec<[u32; 2]>> {
+        let nodes = self.nodes;
+        let all = (1..=nodes).flat_map(|one| (one + 1..=nodes).map(move |other| [one, other]));
+        let pairs: Vec<[u32; 2]> = all.filter(|_| self.stream.below(3) == 0).collect();
+        (!pairs.is_empty()).then_some(pairs)
+    }
+}
+
+fn exponential(stream: &mut Stream, mean: Span) -> u64 {
+    (-libm::log(stream.unit()) * mean.ns() as f64) as u64
+}

@@ -1,0 +1,98 @@
+//! Generation of faults that wait for an event on one node, and then hit that node in sequence.
+
+use super::{Draw, Nemesis};
+use crate::scenario::Span;
+use crate::scenario::faults::{Fault, Trigger};
+use crate::scenario::nemesis::FaultKind;
+
+const EVENTS: [Trigger; 9] = [
+    Trigger::Started,
+    Trigger::Started,
+    Trigger::Acknowledged,
+    Trigger::Responded,
+    Trigger::Forwarded,
+    Trigger::Accepted,
+    Trigger::Agreed,
+    Trigger::Reaped,
+    Trigger::HandedOver,
+];
+
+/// Triggers that are used only if the nemesis changes the ring.
+const RING_EVENTS: [Trigger; 4] =
+    [Trigger::ChangedRing, Trigger::ReportedRing, Trigger::ReportedRing, Trigger::Fetched];
+
+/// Faults that lose no data.
+const KINDS: [FaultKind; 9] = [
+    FaultKind::Crash,
+    FaultKind::Crash,
+    FaultKind::Kill,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    FaultKind::DiskStall,
+    FaultKind::DiskFull,
+    FaultKind::SyncErrors,
+    FaultKind::Partition,
+];
+
+impl Nemesis {
+    pub(super) fn draw_aimed(&mut self, node: u32, down: usize) -> Draw {
+        let spec = self.spec;
+        let changes_ring = spec.join + spec.leave + spec.replace + spec.reshare > 0;
+        let events: &[Trigger] =
+            if changes_ring && self.stream.below(2) == 0 { &RING_EVENTS } else { &EVENTS };
+        let event = self.pick(events);
+        let kinds = self.aimed_kinds();
+        let mut then = Vec::new();
+        let mut delay_ns = self.draw_gap();
+        for _ in 0..self.pick(&[1, 1, 2, 3]) {
+            let lasts = self.draw_aimed_duration();
+            let kind = self.pick(&kinds);
+            let fault = self.draw_at_node(kind, lasts, node)?;
+            let is_allowed = self.budget.admit(&fault, 0).is_ok();
+            then.extend(is_allowed.then(|| fault.struck_at(Span::from_ns(delay_ns))));
+            // The next fault starts during this one, or just after it.
+            delay_ns += self.pick(&[0, lasts.ns(), lasts.ns()]) + self.draw_gap();
+        }
+        if then.is_empty() {
+            return Err("the fault budget allowed none of the generated faults");
+        }
+        if event == Trigger::Started && self.budget.may_go_down(down) {
+            let kind = self.pick(&KINDS[..4]);
+            let lasts = self.draw_duration();
+            self.next_fault = Some((kind, self.draw_settings(kind, lasts, node)?));
+        }
+        Ok(Fault::After { at: Span::default(), event, node: Some(node), then })
+    }
+
+    /// Returns the kinds of fault that can target a node. Those that lose data are included only if they have
+    /// a weight.
+    pub(super) fn aimed_kinds(&self) -> Vec<FaultKind> {
+        let weighted = [
+            (FaultKind::WipeDisk, self.spec.wipe_disk),
+            (FaultKind::RestoreDisk, self.spec.restore_disk),
+            (FaultKind::DamageDisk, self.spec.damage_disk),
+            (FaultKind::PowerCut, self.spec.power_cut),
+        ];
+        let weighted = weighted.into_iter().filter(|(_, weight)| *weight > 0).map(|(kind, _)| kind);
+        KINDS.into_iter().chain(weighted).collect()
+    }
+
+    /// Samples a duration. Half are short enough to end before the peers notice or the protocol moves on.
+    pub(super) fn draw_aimed_duration(&mut self) -> Span {
+        if self.stream.below(2) == 0 { self.draw_ms(1, 50) } else { self.draw_duration() }
+    }
+
+    /// Generates a fault that hits only `node`. A partition isolates it from all others.
+    pub(super) fn draw_at_node(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
+        match kind {
+            FaultKind::Partition => Ok(Fault::Partition { at: Span::default(), lasts, side: vec![node] }),
+            kind => self.draw_settings(kind, lasts, node),
+        }
+    }
+
+    /// Samples a delay in nanoseconds: none, about one sync, or a few round trips.
+    pub(super) fn draw_gap(&mut self) -> u64 {
+        let max_ns = self.pick(&[0, 0, 2_000_000, 50_000_000]);
+        self.stream.below(max_ns)
+    }
+}

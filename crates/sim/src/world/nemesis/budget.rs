@@ -1,0 +1,210 @@
+//! The fault budget, which defines what a cluster must survive.
+
+use std::collections::BTreeSet;
+
+use cartwheel_core::Quorum;
+
+use crate::scenario::faults::{DiskDamage, Fault, Trigger};
+use crate::scenario::file::Scenario;
+use crate::scenario::{ClusterSpec, QuorumSpec, Span};
+
+pub(super) const NO_LOSS_LEFT: &str =
+    "the fault budget allowed no additional node to lose data (at most W - 1 may)";
+
+/// The faults that a cluster must survive, given its N, R and W. Within this budget, every failing run is a
+/// bug.
+///
+/// - Acknowledged writes are on the disks of W different nodes, so at most W - 1 nodes may lose data. W is
+///   the lowest value of any bucket: if some keys have only one replica, no node may lose data. Nor may any
+///   without anti-entropy, because nodes then cannot discover what a disk has lost.
+/// - Damaged blocks destroy at most one copy of each key, however many nodes they are on, so together they
+///   count as one node.
+/// - Once the cluster has healed, W - 1 nodes may lose data again. Such faults wait for [`Trigger::Healed`].
+/// - Crashes that keep the disk lose no data, but W nodes must be up for writes to succeed. At most
+///   `nodes - W` nodes may therefore be down at the same time (one of three, for N = 3 and W = 2).
+/// - A node counts as down for the duration of a pause or a crash loop. A rolling restart counts as one node
+///   down.
+/// - The power may fail everywhere, and an operator may stop all nodes. Triggered faults may stop any node.
+/// - Full, stalled and failing disks are unlimited. They lose no data: the node reports the error and
+///   acknowledges nothing.
+/// - Network faults and wrong clocks are unlimited.
+#[derive(Clone, Debug)]
+pub struct Budget {
+    lossy_nodes_max: usize,
+    down_max: usize,
+    lossy_nodes: BTreeSet<u32>,
+}
+
+impl Budget {
+    /// Returns the budget of a cluster in which all buckets have N replicas.
+    pub fn new(cluster: &ClusterSpec) -> Self {
+        let w = cluster.w.0.resolve(Quorum::Majority, cluster.n).unwrap_or(1);
+        Self {
+            lossy_nodes_max: if cluster.anti_entropy { usize::from(w) - 1 } else { 0 },
+            down_max: (cluster.nodes as usize).saturating_sub(usize::from(w)),
+            lossy_nodes: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the budget of a scenario, in which some buckets can have fewer than N replicas, or a lower W.
+    pub fn of(scenario: &Scenario) -> Self {
+        let cluster = &scenario.cluster;
+        let homes_min = fewest_homes(scenario);
+        let of_buckets = scenario.all_faults().filter_map(|fault| match fault {
+            Fault::SetQuorums { w, .. } => *w,
+            _ => None,
+        });
+        let resolve = |w: QuorumSpec| match w.0 {
+            Quorum::Count(count) => count.clamp(1, homes_min),
+            quorum => quorum.resolve(Quorum::Majority, homes_min).unwrap_or(1),
+        };
+        let w = of_buckets.map(resolve).fold(resolve(cluster.w), u8::min);
+        let of_cluster = Self::new(cluster);
+        let lossy_nodes_max = of_cluster.lossy_nodes_max.min(usize::from(w) - 1);
+        Self { lossy_nodes_max, ..of_cluster }
+    }
+
+    /// Returns the budget that remains after the listed faults of `scenario`.
+    pub(super) fn left_by(scenario: &Scenario) -> Self {
+        let [down_max, lossy_nodes_max] = scenario.nemesis_limits().map(|limit| limit as usize);
+        let mut budget = Self { down_max, lossy_nodes_max, lossy_nodes: BTreeSet::new() };
+        budget.lossy_nodes.extend(scenario.all_faults().flat_map(lossy_nodes));
+        budget
+    }
+
+    /// Returns whether `node` may lose data. If so, charges it to the budget.
+    pub fn may_lose_data(&mut self, node: u32) -> bool {
+        let is_counted = self.lossy_nodes.contains(&node);
+        let is_allowed = self.lossy_nodes.len() + usize::from(!is_counted) <= self.lossy_nodes_max;
+        if is_allowed {
+            self.lossy_nodes.insert(node);
+        }
+        is_allowed
+    }
+
+    /// Returns whether the data loss of `fault` is within the budget. If so, charges its nodes.
+    fn affords(&mut self, fault: &Fault) -> bool {
+        let nodes: BTreeSet<u32> = fault.parts().iter().flat_map(lossy_nodes).copied().collect();
+        if !matches!(fault, Fault::After { event: Trigger::Healed, .. }) {
+            return nodes.into_iter().all(|node| self.may_lose_data(node));
+        }
+        // The time of this fault is not known in advance, so it counts against all losses that do not wait
+        // for healing.
+        let is_allowed = nodes.len() <= self.lossy_nodes_max;
+        self.lossy_nodes.extend(nodes.into_iter().filter(|_| is_allowed));
+        is_allowed
+    }
+
+    pub fn may_go_down(&self, down: usize) -> bool {
+        down < self.down_max
+    }
+
+    /// Checks that `fault` may be injected while `down` nodes are down. If it can lose data, charges its node
+    /// to the budget.
+    pub(super) fn admit(&mut self, fault: &Fault, down: usize) -> Result<(), &'static str> {
+        if fault.downtime().is_some() && !self.may_go_down(down) {
+            return Err("the fault budget allowed no additional node to be down (W must stay up)");
+        }
+        self.affords(fault).then_some(()).ok_or(NO_LOSS_LEFT)
+    }
+
+    /// Returns whether the cluster must survive the faults that `scenario` lists.
+    pub fn covers(mut self, scenario: &Scenario) -> bool {
+        self.lossy_nodes_max = self.lossy_nodes_max.min(Self::of(scenario).lossy_nodes_max);
+        let loses_little = scenario.fault.iter().all(|fault| self.affords(fault));
+        let downtimes: Vec<(Span, Span)> = scenario.fault.iter().filter_map(Fault::downtime).collect();
+        let down_at =
+            |when: Span| downtimes.iter().filter(|(from, until)| *from <= when && when < *until).count();
+        let members = scenario.cluster.nodes;
+        let n = u32::from(scenario.cluster.n);
+        let count = |is_counted: fn(&Fault) -> bool| {
+            scenario.all_faults().filter(|fault| is_counted(fault)).count() as u32
+        };
+        let left = count(|fault| matches!(fault, Fault::Leave { .. } | Fault::Remove { .. }));
+        loses_little
+            && downtimes.iter().all(|(from, _)| down_at(*from) <= self.down_max)
+            && members + count(|fault| matches!(fault, Fault::Join { .. })) >= left + n
+    }
+}
+
+impl Scenario {
+    /// Returns how many nodes the nemesis may take down at once, and how many it may make lose data.
+    pub fn nemesis_limits(&self) -> [u32; 2] {
+        let budget = Budget::of(self);
+        let spec = self.nemesis.unwrap_or_default();
+        let usual = |limit: usize| if spec.budget == Some(false) { u32::MAX } else { limit as u32 };
+        [
+            spec.down_max.unwrap_or(usual(budget.down_max)),
+            spec.losses_max.unwrap_or(usual(budget.lossy_nodes_max)),
+        ]
+    }
+    /// Returns whether the cluster must survive the listed faults.
+    pub fn is_within_budget(&self) -> bool {
+        Budget::of(self).covers(self)
+    }
+}
+
+/// Returns the nodes that can lose data through `fault`. A rollback of all nodes returns none, because it is
+/// not a loss that peers could repair.
+pub(crate) fn lossy_nodes(fault: &Fault) -> &[u32] {
+    /// A pseudo-node for all damaged blocks. No real node has this number.
+    const ALL_BLOCKS: &[u32] = &[0];
+    match fault {
+        Fault::DamageDisk { what: DiskDamage::Block, .. } => ALL_BLOCKS,
+        Fault::WipeDisk { node, .. }
+        | Fault::RestoreDisk { node, .. }
+        | Fault::StartCopy { node, .. }
+        | Fault::CopyBeside { node, .. }
+        | Fault::WipeKey { node, .. }
+        | Fault::CorruptRecord { node, .. }
+        | Fault::LyingSync { node, .. }
+        | Fault::DamageDisk { node, .. }
+        | Fault::Replace { node, .. }
+        | Fault::Remove { node, .. } => std::slice::from_ref(node),
+        Fault::RollBack { nodes, .. }
+        | Fault::RestoreCluster { empty: nodes, .. }
+        | Fault::Cancel { dead: nodes, .. } => nodes,
+        _ => &[],
+    }
+}
+
+pub(super) fn fewest_homes(scenario: &Scenario) -> u8 {
+    let set = scenario.all_faults().filter_map(|fault| match fault {
+        Fault::SetBucketProps { n_val, .. } => *n_val,
+        _ => None,
+    });
+    set.fold(scenario.cluster.n, u8::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fewer_than_w_nodes_may_lose_data() {
+        let scenario: crate::scenario::file::Scenario = r#"
+            name = "t"
+            about = "t"
+            duration = "1s"
+            settle = "1s"
+            cluster = { nodes = 5, n = 5, w = 3 }
+            workload.cart = { clients = 1, carts = 1, think = { fixed = { value = "1ms" } } }
+        "#
+        .parse()
+        .unwrap();
+        let mut budget = Budget::new(&scenario.cluster);
+        assert!(budget.may_lose_data(4) && budget.may_lose_data(2) && budget.may_lose_data(4));
+        assert!(!budget.may_lose_data(1), "W = 3 survives the loss of two nodes' data");
+        assert!(budget.may_go_down(1) && !budget.may_go_down(2));
+        let at = Span::default();
+        let lasts = Span::from_ms(500);
+        let one_in = 1;
+        let failing = |node| Fault::WriteErrors { at, lasts, node, one_in };
+        let all_fail =
+            crate::scenario::file::Scenario { fault: (1..=5).map(failing).collect(), ..scenario.clone() };
+        assert!(all_fail.is_within_budget(), "a disk that rejects writes loses nothing");
+        let wipes = (1..=2).map(|node| Fault::WipeDisk { at, lasts, node }).collect();
+        let mut left = Budget::left_by(&Scenario { fault: wipes, ..scenario });
+        assert!(left.may_lose_data(2) && !left.may_lose_data(3), "the listed faults count");
+    }
+}

@@ -1,0 +1,77 @@
+//! Generation of follow-up faults, which hit the same node soon after another fault, for example while it
+//! recovers from a crash.
+
+use super::{Draw, Nemesis};
+use crate::scenario::Span;
+use crate::scenario::faults::Fault;
+use crate::scenario::nemesis::FaultKind;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FollowUp {
+    node: u32,
+    /// How long the first fault keeps the node down.
+    downtime_ns: u64,
+}
+
+/// Each entry is equally likely.
+const KINDS: [FaultKind; 8] = [
+    FaultKind::Crash,
+    FaultKind::Crash,
+    FaultKind::WipeDisk,
+    FaultKind::DiskFull,
+    FaultKind::ReadErrors,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    // This partition isolates the node from all others.
+    FaultKind::Partition,
+];
+
+impl Nemesis {
+    /// Decides whether a follow-up fault hits the same node. Consumes no random numbers if the scenario has
+    /// no follow-up faults.
+    pub(super) fn plan_follow_up(&mut self, fault: &Fault) {
+        let is_operator_action = matches!(
+            fault,
+            Fault::Join { .. }
+                | Fault::Leave { .. }
+                | Fault::Replace { .. }
+                | Fault::Remove { .. }
+                | Fault::SetProps { .. }
+                | Fault::SetBucketProps { .. }
+                | Fault::SetType { .. }
+                | Fault::Reshare { .. }
+                | Fault::RestoreCluster { .. }
+                | Fault::After { .. }
+        );
+        let nodes = fault.nodes();
+        let ([node], false) = (nodes.as_slice(), is_operator_action) else { return };
+        if self.spec.follow_up.value() > 0.0 && self.stream.happens(self.spec.follow_up.chance()) {
+            let downtime_ns = fault.downtime().map_or(0, |(from, until)| until.ns() - from.ns());
+            self.follow_up = Some(FollowUp { node: *node, downtime_ns });
+        }
+    }
+
+    /// Samples the time until the planned follow-up fault, in nanoseconds. The node is up again by then.
+    pub(super) fn follow_up_pause(&mut self) -> Option<u64> {
+        let downtime_ns = self.follow_up?.downtime_ns;
+        Some(downtime_ns + 1 + self.stream.below(300_000_000))
+    }
+
+    pub(super) fn draw_follow_up(
+        &mut self,
+        follow_up: FollowUp,
+        up: &[u32],
+        down: usize,
+    ) -> (FaultKind, Draw) {
+        let at = Span::default();
+        let lasts = self.draw_duration();
+        let kind = self.pick(&KINDS);
+        let FollowUp { node, .. } = follow_up;
+        let fault = match kind {
+            _ if !up.contains(&node) => Err("the node was down"),
+            FaultKind::Partition => Ok(Fault::Partition { at, lasts, side: vec![node] }),
+            kind => self.fault(kind, lasts, node, down),
+        };
+        (kind, fault)
+    }
+}

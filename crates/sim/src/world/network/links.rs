@@ -1,0 +1,127 @@
+//! The state of the production [links](cartwheel_link) between simulated nodes.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use cartwheel_core::internal::Message;
+use cartwheel_core::time::Instant;
+use cartwheel_link::{
+    BACKOFF_MAX, CHUNKS_VERSION, DELTAS_VERSION, HANDSHAKE_TIMEOUT, Limits, MessageId, Receiver, Sender,
+};
+
+use crate::report::Traffic;
+use crate::scenario::PlantedBug;
+use crate::scenario::file::Scenario;
+use crate::util::node_index::NodeIndex;
+use crate::world::network::pipe::Pipe;
+
+pub(crate) type Ends = (NodeIndex, NodeIndex);
+
+/// The links between all nodes.
+#[derive(Debug)]
+pub(crate) struct Links {
+    pub limits: Limits,
+    pub version: u32,
+    /// Whether the links guarantee that small messages overtake large ones.
+    pub has_chunks: bool,
+    /// Boxed, because each event takes its link out of the map.
+    pub by_ends: BTreeMap<Ends, Box<Link>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Link {
+    pub ends: Ends,
+    /// The start count of the sending process.
+    pub start: u32,
+    pub sender: Sender,
+    pub queued: BTreeMap<MessageId, Tracked>,
+    /// When the current connection attempt ends, and whether the peer will have responded by then.
+    pub attempt: Option<(u64, bool)>,
+    /// When the last connection attempt failed.
+    pub failed_ns: Option<u64>,
+    pub connection: Option<Connection>,
+    /// The time of the earliest scheduled event.
+    pub wake_ns: Option<u64>,
+    pub oracle: LinkOracle,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Connection {
+    /// The start count of the receiving process.
+    pub start: u32,
+    pub receiver: Receiver,
+    pub forward: Pipe,
+    pub backward: Pipe,
+    /// When few enough bytes are unsent for the socket to take more.
+    pub writable_ns: u64,
+    /// The messages fully written to `forward`, in order.
+    pub written: VecDeque<Tracked>,
+}
+
+/// A message in flight from one core to another.
+#[derive(Debug)]
+pub(crate) struct Tracked {
+    pub message: Message,
+    pub traffic: Traffic,
+    pub sent_ns: u64,
+    pub turn: Option<Turn>,
+    /// Its number in the recording, if there is one.
+    pub recorded: Option<usize>,
+}
+
+impl Links {
+    pub fn of(scenario: &Scenario) -> Option<Self> {
+        let keys = &scenario.further.network;
+        let promised = keys.connection_version.unwrap_or(*cartwheel_link::VERSIONS.end());
+        let blocks = scenario.bug() == Some(PlantedBug::LargeValueBlocksLink);
+        let mut limits = keys.limits();
+        limits.charges_whole_values = scenario.bug() == Some(PlantedBug::DeltasFillQueue);
+        scenario.has_connections().then(|| Self {
+            limits,
+            version: if blocks { promised.min(DELTAS_VERSION) } else { promised },
+            has_chunks: promised >= CHUNKS_VERSION,
+            by_ends: BTreeMap::new(),
+        })
+    }
+
+    /// Returns each message that is in a queue or a connection, with its sender and its receiver.
+    pub fn messages(&self) -> impl Iterator<Item = (Ends, &Message)> {
+        self.by_ends.values().flat_map(|link| link.tracked().map(|tracked| (link.ends, &tracked.message)))
+    }
+}
+
+impl Link {
+    /// Returns the period up to `now_ns` in which the link was down, although its fault may have ended. It
+    /// lasts until the next connection attempt, which must not take longer than the maximum backoff plus the
+    /// handshake.
+    pub(crate) fn time_without_connection(&self, now_ns: u64) -> Option<Range<u64>> {
+        let failed_ns = self.failed_ns?;
+        Some(failed_ns..now_ns.min((Instant(failed_ns) + BACKOFF_MAX + HANDSHAKE_TIMEOUT).0))
+    }
+
+    pub(crate) fn tracked(&self) -> impl Iterator<Item = &Tracked> {
+        self.connection.iter().flat_map(|connection| &connection.written).chain(self.queued.values())
+    }
+}
+
+/// Watches one link.
+#[derive(Debug)]
+pub struct LinkOracle {
+    pub(crate) ends: (NodeIndex, NodeIndex),
+    pub(crate) limits: Limits,
+    /// The link's bandwidth. With 0, delays are not checked.
+    pub(crate) bandwidth_kib: u64,
+    /// When the link would have finished sending all small messages so far.
+    pub(crate) free_ns: u64,
+    /// The longest delay that the link did not cause.
+    pub(crate) longest_delay_ns: u64,
+    /// Until this time, a pause, a cut or a missing connection may have held messages back.
+    pub(crate) blocked_until_ns: u64,
+}
+
+/// When a small message was queued, and when it is due to be sent.
+#[derive(Clone, Copy, Debug)]
+pub struct Turn {
+    pub(crate) queued_ns: u64,
+    pub(crate) due_ns: u64,
+}

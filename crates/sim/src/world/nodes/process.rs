@@ -1,0 +1,297 @@
+//! The simulated process of a node: its protocol core, disk and clocks.
+
+use std::collections::VecDeque;
+
+use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::internal::{Node, StorageCompletion};
+use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::storage::Ticket;
+use cartwheel_core::time::Instant;
+use cartwheel_core::version::Policy;
+use cartwheel_core::{Config, NodeConfig, RepairMechanisms, Status};
+
+use super::connections::Connections;
+use crate::scenario::file::Scenario;
+use crate::scenario::{FurtherClusterKeys, PlantedBug, Span};
+use crate::streams::{Component, Stream, Streams};
+use crate::util::node_index::NodeIndex;
+use crate::world::clock::{Clock, PeerClocks};
+use crate::world::disk::device::Device;
+use crate::world::disk::errors::DiskErrors;
+use crate::world::disk::{Disk, Limits};
+
+const EXPIRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) struct Process {
+    pub config: NodeConfig,
+    /// The start count. Events scheduled for an earlier start are ignored.
+    pub starts: u32,
+    /// The core, or `None` while the node is down.
+    pub node: Option<Node>,
+    /// Whether the node exists. Founding members exist from the beginning, spare nodes from their first
+    /// start, and dead nodes do not.
+    pub exists: bool,
+    pub disk: Disk,
+    pub clock: Clock,
+    pub peer_clocks: PeerClocks,
+    pub(crate) connections: Connections,
+    pub(crate) store_ids: Stream,
+    pub started_ns: u64,
+    pub downtime: Downtime,
+    /// When the updates held up by a pause or stall are due again.
+    pub updates_resume_ns: u64,
+    pub disk_errors: DiskErrors,
+    /// Earlier copies of the disk, each with its time. Some faults replace the disk with one of them.
+    pub copies: Vec<(u64, Disk)>,
+    /// The last copy of the disk made while the node was stopped, with its time.
+    pub stopped_copy: Option<(u64, Disk)>,
+    pub client_requests: u64,
+    /// The number of record reads and updates during the fault phase.
+    pub disk_requests: u64,
+    /// The disk's queue, if the scenario simulates it as a single device.
+    pub device: Device,
+    /// The service time of the latest record read.
+    pub(crate) read_took_ns: u64,
+    /// The updates that the disk has yet to apply, in order.
+    pub(crate) queued_updates: VecDeque<Ticket>,
+    /// The results of reads in flight that looked at their record when they began.
+    pub(crate) early_reads: Vec<(Ticket, StorageCompletion)>,
+    /// When the disk will have applied all updates submitted so far.
+    pub(crate) disk_free_at: u64,
+    /// The time of the earliest scheduled timer event since the last start.
+    pub(crate) timer_at: Option<u64>,
+    /// The node's timeout for which a timer event was last scheduled.
+    pub(crate) timer_for: Option<Instant>,
+}
+
+impl Process {
+    pub fn new(node: NodeIndex, scenario: &Scenario, config: &NodeConfig, streams: Streams) -> Self {
+        let mut clock = streams.stream(Component::Clock { node: node.index() });
+        let offset_max = scenario.clock.offset_max.ns() / 1_000;
+        let drift_max = u64::from(scenario.clock.drift_max_ppm) * 1_000;
+        let mut store_ids = streams.stream(Component::Stores { node: node.index() });
+        let mut config = config.clone();
+        config.node = node.id();
+        Self {
+            config,
+            starts: 0,
+            node: None,
+            exists: node.index() < scenario.cluster.nodes,
+            disk: Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions)
+                .with_limits(Limits::of(&scenario.disk, scenario.further.cluster.record_limits())),
+            clock: Clock {
+                offset_us: clock.between(0, 2 * offset_max) as i64 - offset_max as i64,
+                drift_ppb: clock.between(0, 2 * drift_max) as i64 - drift_max as i64,
+                suspended_ns: 0,
+                tick_us: (scenario.clock.tick.ns() / 1_000).max(1) as i64,
+                jumped_us: 0,
+            },
+            peer_clocks: PeerClocks::default(),
+            connections: Connections::default(),
+            store_ids,
+            started_ns: 0,
+            downtime: Downtime::default(),
+            updates_resume_ns: 0,
+            disk_errors: DiskErrors::default(),
+            copies: Vec::new(),
+            stopped_copy: None,
+            client_requests: 0,
+            disk_requests: 0,
+            device: Device::default(),
+            read_took_ns: 0,
+            queued_updates: VecDeque::new(),
+            early_reads: Vec::new(),
+            disk_free_at: 0,
+            timer_at: None,
+            timer_for: None,
+        }
+    }
+
+    /// Returns the time since which the process has run without a pause, or `None` if it is down or paused.
+    pub fn up_since(&self, now_ns: u64) -> Option<u64> {
+        let is_up = self.node.is_some() && self.downtime.paused_until_ns <= now_ns;
+        is_up.then(|| self.started_ns.max(self.downtime.paused_until_ns))
+    }
+
+    /// Returns `None` while the node is down.
+    pub fn status(&self) -> Option<Status<'_>> {
+        self.node.as_ref().map(Node::status)
+    }
+
+    pub fn is_gone(&self) -> bool {
+        let own = self.status().and_then(|status| status.cluster().status(status.node()));
+        !self.exists || own.is_some_and(MemberStatus::is_gone)
+    }
+
+    /// Returns whether the node is running and serving: it has finished starting, and its disk is not a stale
+    /// copy.
+    pub fn takes_part(&self, now_ns: u64) -> bool {
+        let now = self.clock.read(now_ns).monotonic;
+        self.status().is_some_and(|status| status.held_back(now).is_none())
+    }
+
+    /// Returns the time since which the process has run without pauses, disk errors or disk stalls.
+    pub fn well_since(&self, now_ns: u64) -> Option<u64> {
+        Some(self.up_since(now_ns)?.max(self.disk_errors.none_since(now_ns)?))
+    }
+
+    /// Returns the disk and all copies of it that a fault can restore.
+    pub fn disks(&self) -> impl Iterator<Item = &Disk> {
+        let copies = self.copies.iter().chain(&self.stopped_copy).map(|(_, copy)| copy);
+        self.exists.then_some(&self.disk).into_iter().chain(copies)
+    }
+
+    pub(crate) fn reset_for_start(&mut self, now_ns: u64) {
+        self.starts += 1;
+        self.peer_clocks = PeerClocks::default();
+        self.queued_updates.clear();
+        self.early_reads.clear();
+        self.device = Device::default();
+        self.disk_free_at = 0;
+        self.timer_at = None;
+        self.timer_for = None;
+        self.started_ns = now_ns;
+        // A stop may have cut a suspension short, and the monotonic clock must advance from now on.
+        self.clock.suspended_ns = self.clock.suspended_ns.min(now_ns);
+        self.updates_resume_ns = 0;
+        self.downtime.on_start();
+    }
+
+    pub fn wipe_disk(&mut self) {
+        self.disk = self.new_disk();
+    }
+
+    /// Removes an update from the queue, if at least `ahead` others precede it.
+    pub(crate) fn take_update(&mut self, ticket: Ticket, ahead: usize) -> Option<Ticket> {
+        let index = self.queued_updates.binary_search(&ticket).ok().filter(|index| *index >= ahead)?;
+        self.queued_updates.remove(index)
+    }
+
+    pub fn new_disk(&mut self) -> Disk {
+        Disk::new(StoreId(self.store_ids.bits()), self.config.ring.partitions()).with_limits(self.disk.limits)
+    }
+
+    /// Returns the newest copy of the disk made at or before `at_ns`, falling back to the oldest copy.
+    pub fn copy_of(&self, at_ns: u64) -> Option<Disk> {
+        let taken_before = self.copies.iter().rev().find(|(taken, _)| *taken <= at_ns);
+        taken_before.or(self.copies.first()).map(|(_, copy)| copy.clone())
+    }
+}
+
+/// Returns the settings of the first node. The others differ only in their ID.
+pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
+    let FurtherClusterKeys {
+        fallbacks_fill_reads, storage_wait_max, tombstone_retention, founding_wait, ..
+    } = scenario.further.cluster;
+    let mut config = NodeConfig::from(base_config(scenario, ring));
+    config.fallbacks_fill_reads = fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
+    config.request_memory_max =
+        scenario.further.cluster.puts_remembered_max.unwrap_or(config.request_memory_max);
+    config.founding_wait = founding_wait.map_or(config.founding_wait, Span::duration);
+    if let Some(wait) = storage_wait_max {
+        config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
+    }
+    config.storage_wait_max.take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
+    config.tombstone_retention =
+        tombstone_retention.filter(|retention| !retention.is_zero()).map(Span::duration);
+    config.set_reap_limits(scenario.further.cluster.reap_limits());
+    if let Some(chance) = scenario.further.cluster.read_repair_chance {
+        config.set_read_repair_chance((chance.value() * 1e6).round() as u32);
+    }
+    if config.tombstone_retention.is_some() {
+        config.expiry_interval = Some(EXPIRY_INTERVAL);
+    }
+    config
+}
+
+fn base_config(scenario: &Scenario, ring: Ring) -> Config {
+    let cluster = &scenario.cluster;
+    // A scenario has no keys for these settings.
+    let mut implied = Config::new(NodeId(1), ring);
+    if scenario.has_real_defaults() {
+        implied = NodeConfig::for_production(implied).base;
+    } else {
+        implied.probe_interval = cluster.hint_interval.duration();
+        implied.handoff_interval = cluster.hint_interval.duration();
+        implied.start_wait = cluster.gossip_interval.duration();
+        implied.expiry_interval = scenario.expiry.as_ref().map(|_| EXPIRY_INTERVAL);
+    }
+    Config {
+        founders: (1..=u64::from(cluster.nodes)).map(NodeId).collect(),
+        shares: scenario.founders_shares(),
+        n: cluster.n,
+        r: cluster.r.0,
+        w: cluster.w.0,
+        policy: if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings },
+        read_policy: scenario.read_policy(),
+        request_timeout: cluster.request_timeout.duration(),
+        replica_timeout: cluster.replica_timeout.duration(),
+        forward_timeout: cluster.replica_timeout.duration(),
+        suspect_after: cluster.suspect_after,
+        hint_interval: cluster.hint_interval.duration(),
+        anti_entropy_interval: cluster.anti_entropy_interval.duration(),
+        past_entries_max: cluster.past_entries_max,
+        hint_bytes_max: cluster.hint_bytes_max,
+        siblings_bytes_max: cluster.siblings_bytes_max,
+        data_type_bytes_max: cluster.data_type_bytes_max,
+        digest_reply_bytes_min: Some(cluster.digest_reply_bytes_min.into()),
+        swim_interval: cluster.swim_interval.duration(),
+        gossip_interval: cluster.gossip_interval.duration(),
+        reap_after: (!cluster.reap_after.is_zero()).then(|| cluster.reap_after.duration()),
+        background_latency_target: cluster.background_latency_target.0.map(Span::duration),
+        background_window: cluster.background_window.duration(),
+        background_rate_min: cluster.background_rate_min,
+        background_rate_max: cluster.background_rate_max,
+        background_pause_factor: cluster.background_pause_factor,
+        healing: RepairMechanisms {
+            anti_entropy: cluster.anti_entropy,
+            read_repair: cluster.read_repair,
+            hints: cluster.hints,
+        },
+        flaw: scenario.flaw,
+        ..implied
+    }
+}
+
+/// The times until which faults keep a process from running.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Downtime {
+    /// When the latest crash or restart ends, or 0 while the node is running.
+    pub down_until_ns: u64,
+    pub paused_until_ns: u64,
+    pub crash_loop_until_ns: u64,
+}
+
+impl Downtime {
+    pub fn on_start(&mut self) {
+        self.down_until_ns = 0;
+        self.paused_until_ns = 0;
+    }
+
+    /// Returns whether a running process is neither paused nor in a crash loop.
+    pub fn is_steady(&self, now_ns: u64) -> bool {
+        self.paused_until_ns.max(self.crash_loop_until_ns) <= now_ns
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::FurtherKeys;
+
+    #[test]
+    fn further_keys_replace_the_defaults_of_a_node() {
+        let scenario = crate::search::swarm::scenario(0);
+        let with = |keys: &str| {
+            let further =
+                FurtherKeys { cluster: cartwheel_toml::parse(keys).unwrap(), ..FurtherKeys::default() };
+            config(&Scenario { further, ..scenario.clone() }, scenario.first_ring().unwrap())
+        };
+        assert!(with("").fallbacks_fill_reads && !with("fallbacks_fill_reads = false").fallbacks_fill_reads);
+        assert_eq!(with("").storage_wait_max, NodeConfig::from(with("").base).storage_wait_max);
+        assert_eq!(with("storage_wait_max = '7ms'").storage_wait_max, Some(Span::from_ms(7).duration()));
+        assert_eq!(with("storage_wait_max = '0s'").storage_wait_max, None);
+    }
+}
