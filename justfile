@@ -85,7 +85,7 @@ bench-applications:
     cargo build --release -p cartwheel-app --example cart_load
     python bench/applications.py target/release/examples/cart_load
 
-# Measure how soon the explorer shows a changed run, and how long a large page takes to draw (docs/design/causes.md).
+# Measure how soon the explorer shows a changed run, and how long a large page takes to draw (docs/design/explanations.md).
 bench-page:
     cargo build --release
     npm install --silent --no-package-lock --prefix ci

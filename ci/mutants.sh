@@ -2,7 +2,7 @@
 # Mutation testing of the core with cargo-mutants. Each mutant is a small code change that a test should
 # detect.
 #
-#   ci/mutants.sh [protocol|claim|again] [OPTIONS OF cargo-mutants, such as --shard 1/10 or -f 'crates/core/src/replica/*.rs']
+#   ci/mutants.sh [protocol|claim|again] [OPTIONS OF cargo-mutants, such as --shard 1/10 or -f 'crates/core/src/machines/replica/*.rs']
 #
 # `protocol` (the default) tests quorums, siblings, hints, handoff and reaping. `claim` tests the choice of
 # homes for partitions. `again` retries the mutants that the last run missed, for example after you have

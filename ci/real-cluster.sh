@@ -25,10 +25,10 @@ real() { # real SECONDS OPTIONS...: SECONDS is the duration in a short run. A `w
 # Replaying these nodes' flight recordings on the core must give the same outputs.
 kept=$(mktemp -d)
 trap 'rm -rf "$kept"' EXIT
-real 50 --dir "$kept/kill-nine" sim-scenarios/real/kill-nine.toml
+real 50 --dir "$kept/kill-nine" sim-scenarios/tests/real/kill-nine.toml
 "$cartwheel" replay --flight "$kept"/kill-nine/*/
-real 30 sim-scenarios/real/partitions.toml
-real 20 sim-scenarios/real/bad-links.toml
-real 20 sim-scenarios/real/full-disk.toml
-real 15 sim-scenarios/real/wrong-clocks.toml
-real 24 ${before:+--upgrade-from "$before"} sim-scenarios/real/rolling-upgrade.toml
+real 30 sim-scenarios/tests/real/partitions.toml
+real 20 sim-scenarios/tests/real/bad-links.toml
+real 20 sim-scenarios/tests/real/full-disk.toml
+real 15 sim-scenarios/tests/real/wrong-clocks.toml
+real 24 ${before:+--upgrade-from "$before"} sim-scenarios/tests/real/rolling-upgrade.toml

@@ -23,7 +23,7 @@ cat "$work/out"
 expect 0 "$cartwheel" sim run sim-scenarios/shopping-cart-lww.toml --seed 42
 tr -s '\n ' ' ' <"$work/out" | grep 'discarded .*last-write-wins' >/dev/null || { echo "no lost write was explained"; exit 1; }
 
-expect 0 "$cartwheel" sim run sim-scenarios/faults/listings.toml --seed 42
+expect 0 "$cartwheel" sim run sim-scenarios/tests/faults/listings.toml --seed 42
 
 # If an expectation fails, the exit status is 1. For bad input it is 2, with one line on standard error.
 sed 's/^availability_min = .*/lost_writes_min = 1/' "$cart" >"$work/strict.toml"
@@ -37,7 +37,7 @@ done
 
 # `replay` must stop a run and show its state. Recording must not change the run. Unknown nodes, keys and
 # times must give one line on standard error.
-lost=sim-scenarios/museum/amnesia-reuses-actor.toml
+lost=sim-scenarios/tests/museum/amnesia-reuses-actor.toml
 expect 0 "$cartwheel" replay "$lost" --flaw amnesia-reuses-actor --until 4.0025s --key cart-0
 grep -q 'holds     w4' "$work/out" || { echo "the moment is not shown"; cat "$work/out"; exit 1; }
 for trace in run.jsonl run.json run.shiviz; do

@@ -52,7 +52,7 @@ def fuzz(binary: Path, seeds: str) -> Usage:
 
 def simulate(binary: Path, node_count: int) -> Usage:
     show_progress(f"nodes: a minute of {node_count:,} nodes")
-    return measure(binary, "sim", "run", ROOT / f"sim-scenarios/large/minute-of-{node_count}-nodes.toml")
+    return measure(binary, "sim", "run", ROOT / f"sim-scenarios/tests/large/minute-of-{node_count}-nodes.toml")
 
 
 def measure(*command: object) -> Usage:

@@ -1,4 +1,4 @@
-//! Generates the Rust code for the .proto files of `crates/wire` and `crates/riak`. The test fails if the
+//! Generates the Rust code for the .proto files of `crates/server/wire` and `crates/server/riak`. The test fails if the
 //! committed code is out of date.
 
 use std::collections::BTreeMap;

@@ -79,6 +79,8 @@ mod tests {
     use cartwheel_core::id::NodeId;
     use cartwheel_core::message::LivenessMessage;
 
+    use cartwheel_core::internal::Message;
+
     use super::*;
 
     #[test]

@@ -1,5 +1,5 @@
 //! Tests the exit statuses and the output of `cartwheel bench` with the built binary. The results are tested
-//! in `crates/load`.
+//! in `crates/lab/load`.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};

@@ -1,8 +1,8 @@
 //! Sends recorded HTTP requests to a node, and compares its responses with those of a real Riak node.
 
-#[path = "../../../riak/tests/http_golden/exchange.rs"]
+#[path = "../../../server/riak/tests/http_golden/exchange.rs"]
 mod exchange;
-#[path = "../../../riak/tests/http_golden/recordings.rs"]
+#[path = "../../../server/riak/tests/http_golden/recordings.rs"]
 mod recordings;
 
 use std::net::SocketAddr;

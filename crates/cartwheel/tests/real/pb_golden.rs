@@ -1,9 +1,9 @@
 //! Sends recorded protocol-buffers requests to a node, and compares its responses with those of a real Riak
 //! node.
 
-#[path = "../../../riak/tests/pb_golden/compare.rs"]
+#[path = "../../../server/riak/tests/pb_golden/compare.rs"]
 mod compare;
-#[path = "../../../riak/tests/pb_golden/exchange.rs"]
+#[path = "../../../server/riak/tests/pb_golden/exchange.rs"]
 mod exchange;
 
 use std::net::SocketAddr;
@@ -155,7 +155,7 @@ fn compare_truncated(answers: &[ResponsePart], ours: &Frame) -> Result<(), Strin
 fn recorded_requests_get_the_same_responses_as_in_riak() {
     let (_cluster, pb) = start_cluster();
     let mut replay = Replay { to: pb, client: Client::connect(pb), names: ReplacedValues::default() };
-    let recording = exchange::parse_all(include_str!("../../../riak/tests/golden/pb.txt"));
+    let recording = exchange::parse_all(include_str!("../../../server/riak/tests/golden/pb.txt"));
     let mut compared = 0;
     let mut different = 0;
     for exchange in recording {

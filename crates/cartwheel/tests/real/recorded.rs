@@ -1,4 +1,4 @@
-//! A cluster set up like the Riak node whose responses were recorded (`crates/riak/tests/golden`).
+//! A cluster set up like the Riak node whose responses were recorded (`crates/server/riak/tests/golden`).
 
 use crate::cluster::Cluster;
 use crate::http::send;

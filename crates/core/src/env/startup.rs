@@ -23,7 +23,7 @@
 //! ```
 //!
 //! [`Startup`] owns all of this state, and has no side effects. Gossip passes it the peers' answers, and
-//! carries out its verdicts in `membership/gossip/startup_actions.rs`. Before a disk is quarantined,
+//! carries out its verdicts in `machines/gossip/startup_actions.rs`. Before a disk is quarantined,
 //! [`Rescue`] copies the [writes that only this node has](unreplicated) to other nodes.
 
 mod boot_log;

@@ -1,5 +1,5 @@
 //! Ownership handoff: a node moves the records of keys of which it is not a home to their homes. For hinted
-//! handoff, see `hint_delivery.rs`.
+//! handoff, see `machines/hinted_handoff.rs`.
 //!
 //! A node can have such records because the ring has changed, another commit superseded a ring change, or a
 //! coordinator used an old ring. The procedure is always the same:

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::internal::Frozen;
 use cartwheel_core::version::Policy;
-use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 
 use crate::internal;

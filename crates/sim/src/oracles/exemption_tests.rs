@@ -164,7 +164,8 @@ fn the_last_copy_may_be_dropped_only_if_its_receiver_has_acknowledged_it_and_los
         fixture.lose_key(0);
         fixture.at(22, |oracle, now| {
             oracle.handoff.on_write_acknowledged(now, &key(), write);
-            let removal = handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
+            let removal =
+                repair::handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
             oracle.check_last_copy(now, removal, &[vec![home]]);
         });
         fixture.oracle.findings.violations(Promise::HandoffSafe).count
@@ -182,14 +183,9 @@ fn a_handoff_needs_all_homes_of_the_moment_when_it_was_requested() {
         fixture.at(20, |oracle, now| {
             oracle.handoff.on_drop_requested(now, node, &key());
             let homes = oracle.handoff.receivers(node, &key()).unwrap();
-            let removal = handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
-            handoff::HandoffOracle::on_handoff(
-                now,
-                &oracle.known.losses,
-                removal,
-                &homes,
-                &mut oracle.findings,
-            );
+            let removal =
+                repair::handoff::Removal { node, key: &key(), state: &state, requested_ns: now.at_ns };
+            HandoffOracle::on_handoff(now, &oracle.known.losses, removal, &homes, &mut oracle.findings);
         });
         fixture.oracle.findings.violations(Promise::HandoffSafe).count
     };
@@ -204,7 +200,7 @@ fn a_write_without_a_ttl_may_expire_only_as_an_attempt_of_a_retried_request() {
             fixture.history.mark_repeated(fixture.write);
         }
         let scenario = Scenario { expiry: Some(Default::default()), ..fixture.scenario.clone() };
-        let mut expiry = expiry::ExpiryOracle::new(&scenario);
+        let mut expiry = ExpiryOracle::new(&scenario);
         let ended = Version { written_at, expiry: Expiry(WallTime(1)), ..version(dot(1, 1), &[], 1) };
         let ended = siblings(&[ended]);
         let node = fixture.nodes[0];
@@ -232,7 +228,7 @@ fn a_restored_disk_with_the_latest_ring_is_no_rival() {
 
 #[test]
 fn old_data_may_be_kept_only_after_another_loss() {
-    let mut losses = losses::Losses::default();
+    let mut losses = evidence::losses::Losses::default();
     losses.on_disk_lost(1, NodeId(1));
     assert!(!losses.may_have_last_copy(NodeId(1)));
     losses.on_disk_lost(2, NodeId(2));

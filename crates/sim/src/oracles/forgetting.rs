@@ -1,4 +1,4 @@
-//! Lets the oracles forget old writes and requests. `judging/checkpoints.rs` decides which.
+//! Lets the oracles forget old writes and requests. `run/checkpoints.rs` decides which.
 
 use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;

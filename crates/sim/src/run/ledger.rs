@@ -3,7 +3,7 @@
 //! from another cluster.
 //!
 //! An import brings back old dots, which the workload's ground truth cannot express. Each key therefore has a
-//! single owner that runs one task at a time, and `oracle/ledger.rs` checks only the entries.
+//! single owner that runs one task at a time, and `oracles/versions/ledger.rs` checks only the entries.
 //!
 //! *Shared* keys have several owners and no imports, so the specification can judge them.
 

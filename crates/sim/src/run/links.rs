@@ -8,8 +8,7 @@ use bytes::BytesMut;
 use cartwheel_core::internal::Message;
 use cartwheel_core::time::Instant;
 use cartwheel_link::{
-    CONNECT_TIMEOUT, DropCause, Event as LinkEvent,
-    HANDSHAKE_TIMEOUT, LinkError, MessageId, Priority, Sender,
+    CONNECT_TIMEOUT, DropCause, Event as LinkEvent, HANDSHAKE_TIMEOUT, LinkError, MessageId, Priority, Sender,
 };
 
 use crate::oracles::codecs::{self, Origin};

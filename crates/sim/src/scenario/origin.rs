@@ -88,7 +88,6 @@ fn word(text: &str) -> Option<String> {
 mod tests {
     use super::*;
     use crate::report::Report;
-    use crate::scenario::file::Scenario;
 
     fn report(digest: &str, flaw: Option<&str>) -> Report {
         Report { seed: 7, trace_digest: digest.into(), flaw: flaw.map(Into::into), ..Report::default() }

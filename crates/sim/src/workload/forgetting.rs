@@ -1,4 +1,4 @@
-//! Discarding of old writes from the clients' records. `judging/checkpoints.rs` decides which.
+//! Discarding of old writes from the clients' records. `run/checkpoints.rs` decides which.
 
 use std::collections::{BTreeMap, BTreeSet};
 

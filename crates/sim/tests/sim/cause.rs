@@ -38,7 +38,8 @@ const MECHANISMS: [(&str, &str); 20] = [
 ];
 
 fn planted(name: &str) -> Scenario {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../sim-scenarios/museum/{name}.toml"));
+    let file =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../sim-scenarios/tests/museum/{name}.toml"));
     Scenario { flaw: name.parse().ok(), ..Scenario::load(&file).unwrap() }
 }
 

@@ -7,7 +7,7 @@ use cartwheel_sim::scenario::Span;
 
 use crate::lab::with_rows;
 
-const STALL: &str = include_str!("../../../../sim-scenarios/faults/stall-under-load.toml");
+const STALL: &str = include_str!("../../../../sim-scenarios/tests/faults/stall-under-load.toml");
 
 /// The most requests per second that five disks can serve at 4 ms for each of a request's three accesses.
 const CAPACITY: usize = 416;
@@ -50,7 +50,8 @@ fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quic
 #[test]
 #[ignore = "second tier: slow"]
 fn fallbacks_without_room_for_hints_fail_no_write() {
-    let text = include_str!("../../../../sim-scenarios/regressions/fallbacks-answer-for-the-same-home.toml");
+    let text =
+        include_str!("../../../../sim-scenarios/tests/regressions/fallbacks-answer-for-the-same-home.toml");
     let report = Scenario::parse("scenario", text).unwrap().run(1);
     assert!(report.expectations_hold && report.judgement.exemptions.is_empty(), "{report}");
 }

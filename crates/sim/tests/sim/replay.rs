@@ -8,8 +8,8 @@ use cartwheel_sim::replay::{NodeState, Question, ReplayError, Situation};
 use cartwheel_sim::scenario::{KindSpec, Span};
 
 fn amnesia() -> Scenario {
-    let file =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios/museum/amnesia-reuses-actor.toml");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../sim-scenarios/tests/museum/amnesia-reuses-actor.toml");
     Scenario { flaw: Some(Flaw::AmnesiaReusesActor), ..Scenario::load(&file).unwrap() }
 }
 

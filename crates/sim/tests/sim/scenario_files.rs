@@ -24,7 +24,8 @@ fn a_written_scenario_can_be_read_again() {
     assert_eq!((written.duration, written.seed), (unlimited.duration, unlimited.seed));
 }
 
-const LATE_PUT: &str = include_str!("../../../../sim-scenarios/regressions/put-outlasts-a-checkpoint.toml");
+const LATE_PUT: &str =
+    include_str!("../../../../sim-scenarios/tests/regressions/put-outlasts-a-checkpoint.toml");
 
 fn check_file(scenario: &Scenario, report: &Report) {
     let text = scenario.to_file();

@@ -22,6 +22,7 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(directory).expect("the directory is there");
     let mut found: Vec<PathBuf> = entries
         .map(|entry| entry.expect("an entry can be read").path())
+        .filter(|path| !path.is_symlink())
         .flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] })
         .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))
         .collect();

@@ -48,7 +48,7 @@ fn a_failing_seed_shrinks_to_a_small_file_that_needs_the_planted_bug() {
 fn shrinking_keeps_a_rare_coincidence() {
     let file = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../../sim-scenarios/museum/repair-treats-missing-as-stale.toml"
+        "/../../sim-scenarios/tests/museum/repair-treats-missing-as-stale.toml"
     );
     let mut text =
         std::fs::read_to_string(file).expect("the museum has it").replace("carts = 1", "carts = 4");

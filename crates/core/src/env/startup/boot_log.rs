@@ -121,7 +121,7 @@ mod tests {
                 store: STORE,
                 number,
                 continuous_since: number,
-                owed: Vec::new(),
+                owed: alloc::vec::Vec::new(),
                 cluster: None,
                 seed,
             };

@@ -4,6 +4,7 @@ use core::time::Duration;
 use super::*;
 use crate::io::storage::RecordSummary;
 use crate::machines::test_node::{ME, TestNode, state};
+use crate::model::limits::REAP_BATCH_MAX;
 use crate::model::membership::MemberStatus;
 use crate::model::ring::Phase;
 use crate::model::version::{Siblings, Value};

@@ -3,7 +3,7 @@
 
 export const backend = {
   /**
-   * Sends a request that `crates/explorer` answers.
+   * Sends a request that `crates/lab/explorer` answers.
    * @param {string} name @param {object} question @returns {Promise<any>}
    */
   async ask(name, question) {

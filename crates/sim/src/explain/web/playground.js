@@ -14,7 +14,7 @@ import { Simulator } from "./worker.js";
  * @typedef {{scenarios: {name: string, folder: string, text: string}[], menu: string[], flaws: string[], build: string}} Catalog
  */
 
-/** The same as `SCENARIO_BYTES_MAX` in `crates/explorer`. */
+/** The same as `SCENARIO_BYTES_MAX` in `crates/lab/explorer`. */
 const SCENARIO_BYTES_MAX = 1 << 20;
 const SETUP_PARTS = ["scenario", "text", "seed", "flaw"];
 /** The rows of table 1 in the Dynamo paper. */

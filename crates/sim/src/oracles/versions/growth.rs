@@ -4,7 +4,7 @@
 //! - A node gives a key a new actor only after a restart, or after it had no record of the key.
 //! - A causal history remembers a limited number of retries.
 //!
-//! The tests in `crates/spec` measure the resulting size in bytes.
+//! The tests in `crates/lab/spec` measure the resulting size in bytes.
 
 use cartwheel_check::ViolationKind;
 use cartwheel_core::Key;

@@ -1,6 +1,6 @@
 //! Simulated clients that list all keys of a bucket, or all buckets. During the fault phase, listings start
 //! at regular intervals. Once the cluster has converged, everything is listed one last time.
-//! `oracle/listing.rs` checks the results.
+//! `oracles/requests/listing.rs` checks the results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -170,6 +170,7 @@ fn queries(scenario: &Scenario) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::world::disk::indexer;
 
     #[test]
     fn values_are_indexed_by_their_write() {

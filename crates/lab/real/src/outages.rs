@@ -1,0 +1,205 @@
+//! A log of node and link outages, for checking the guarantee that writes succeed.
+
+use std::ops::RangeInclusive;
+
+use cartwheel_check::{Delays, Exemption, KeyHistory, Outage, Part};
+use cartwheel_sim::internal::{Fault, Scenario};
+
+use crate::link_faults::{Link, LinkFault};
+
+/// All nodes share one machine with other work, so a write may take this long without any fault.
+const WRITE_NS: u64 = 2_000_000_000;
+/// TCP retransmits with exponential backoff, so a connection can stay silent this long after a fault.
+const RECOVERY_NS: u64 = 10_000_000_000;
+
+/// The outages of a run. Node numbers are 1-based here.
+#[derive(Debug, Default)]
+pub struct OutageLog {
+    outages: Vec<Outage>,
+    /// Each node whose fault has ended, with the end time. The node may take a while longer to start.
+    returns: Vec<(u32, u64)>,
+}
+
+impl OutageLog {
+    /// Records a fault that was injected during `injection` and ends at `end_ns`. Link faults and repeated
+    /// faults are recorded through their parts instead.
+    pub fn on_fault(&mut self, fault: &Fault, injection: &RangeInclusive<u64>, end_ns: u64) {
+        let began_ns = *injection.start();
+        let injected_ns = *injection.end();
+        let mut add =
+            |node, period, is_total| self.outages.push(Outage { part: Part::Node(node), period, is_total });
+        match *fault {
+            Fault::Crash { node, .. }
+            | Fault::Kill { node, .. }
+            | Fault::Restart { node, .. }
+            | Fault::WipeDisk { node, .. }
+            | Fault::RestoreDisk { node, .. }
+            | Fault::Pause { node, .. }
+            | Fault::Suspend { node, .. }
+            | Fault::DiskFull { node, .. } => {
+                add(node, began_ns..=injected_ns, false);
+                add(node, injected_ns..=end_ns.max(injected_ns), !matches!(fault, Fault::DiskFull { .. }));
+                self.returns.push((node, end_ns.max(injected_ns)));
+            }
+            // The moment at which such a node joins or leaves is not observable from outside.
+            Fault::Join { node, .. } | Fault::Leave { node, .. } | Fault::Remove { node, .. } => {
+                add(node, began_ns..=u64::MAX, false);
+            }
+            Fault::Replace { node, with, .. } => {
+                [node, with].into_iter().for_each(|member| add(member, began_ns..=u64::MAX, false));
+            }
+            _ => {}
+        }
+    }
+
+    /// Records a link fault. Links are changed one at a time, so each may still work during `injection`.
+    pub fn on_link_fault(&mut self, links: &[Link], fault: LinkFault, injection: &RangeInclusive<u64>) {
+        for part in links.iter().map(part_of) {
+            self.outages.push(Outage { part, period: injection.clone(), is_total: false });
+            self.outages.push(Outage {
+                part,
+                period: *injection.end()..=u64::MAX,
+                is_total: fault == LinkFault::Cut,
+            });
+        }
+    }
+
+    /// Records that each link recovered at some point during `removal`.
+    pub fn on_link_fault_end(&mut self, links: &[Link], fault: LinkFault, removal: &RangeInclusive<u64>) {
+        for part in links.iter().map(part_of) {
+            let is_ongoing = |outage: &&mut Outage| {
+                (outage.part, outage.is_total, *outage.period.end())
+                    == (part, fault == LinkFault::Cut, u64::MAX)
+            };
+            if let Some(outage) = self.outages.iter_mut().rfind(is_ongoing) {
+                outage.period = *outage.period.start()..=*removal.start();
+            }
+            self.outages.push(Outage { part, period: removal.clone(), is_total: false });
+        }
+    }
+
+    /// Records that all links recovered at some point during `removal`.
+    pub fn on_healed_network(&mut self, removal: &RangeInclusive<u64>) {
+        let is_ongoing =
+            |outage: &&mut Outage| matches!(outage.part, Part::Link(..)) && *outage.period.end() == u64::MAX;
+        for outage in self.outages.iter_mut().filter(is_ongoing) {
+            outage.period = *outage.period.start()..=*removal.start();
+        }
+        self.outages.push(Outage { part: Part::Network, period: removal.clone(), is_total: false });
+    }
+
+    /// Returns all outages, given the node and time of each successful request. A node counts as recovered
+    /// from its first success.
+    pub fn outages(&self, scenario: &Scenario, successes: &[(u32, u64)]) -> Vec<Outage> {
+        let starting = self.returns.iter().map(|&(node, end_ns)| {
+            let later = successes
+                .iter()
+                .filter(|(served_by, ns)| *served_by == node && *ns > end_ns)
+                .map(|(_, ns)| *ns);
+            Outage {
+                part: Part::Node(node),
+                period: end_ns..=later.min().unwrap_or(u64::MAX),
+                is_total: false,
+            }
+        });
+        let spares = (1..=scenario.cluster.spares)
+            .map(|spare| Part::Node(scenario.cluster.nodes + spare))
+            .map(|part| {
+                let used_ns = self
+                    .outages
+                    .iter()
+                    .filter(|outage| outage.part == part)
+                    .map(|outage| *outage.period.start());
+                Outage { part, period: 0..=used_ns.min().unwrap_or(u64::MAX), is_total: true }
+            });
+        self.outages.iter().cloned().chain(starting).chain(spares).collect()
+    }
+}
+
+fn part_of((from, to): &Link) -> Part {
+    Part::Link(from + 1, to + 1)
+}
+
+/// Removes overload exemptions that lack evidence. A node's queues are not visible from outside, so an
+/// overload rejection counts only if, within one timeout of it, some write took as long as an overloaded
+/// queue would make it wait: a fortieth of the timeout.
+pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
+    let attempts = keys.iter().flat_map(|key| &key.writes).flat_map(|write| &write.attempts);
+    let waits: Vec<_> = attempts
+        .map(|attempt| (attempt.began_ns, attempt.ended_ns))
+        .filter(|(_, ns)| *ns < u64::MAX)
+        .collect();
+    for attempt in keys.iter_mut().flat_map(|key| &mut key.writes).flat_map(|write| &mut write.attempts) {
+        let Some(failure) = &mut attempt.failure else { continue };
+        let at_ns = attempt.began_ns;
+        let timeout_ns = failure.timeout_ns;
+        let proves = |&(from_ns, until_ns): &(u64, u64)| {
+            until_ns >= from_ns + timeout_ns / 40
+                && at_ns.clamp(from_ns, until_ns).abs_diff(at_ns) <= timeout_ns
+        };
+        failure.limit.take_if(|limit| *limit == Exemption::Overloaded && !waits.iter().any(proves));
+    }
+}
+
+pub fn delays(scenario: &Scenario) -> Delays {
+    let cluster = &scenario.cluster;
+    Delays {
+        write_ns: WRITE_NS,
+        try_ns: 2 * cluster.replica_timeout.ns(),
+        detection_ns: u64::from(cluster.nodes + cluster.spares + 10) * cluster.swim_interval.ns(),
+        recovery_ns: RECOVERY_NS,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_sim::scenario::Span;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_was_killed_is_back_with_its_first_success() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../sim-scenarios/shopping-cart.toml");
+        let scenario = Scenario::load(path.as_ref()).expect("a scenario");
+        let mut log = OutageLog::default();
+        log.on_fault(&Fault::Kill { at: Span::default(), lasts: Span::from_ns(50), node: 2 }, &(10..=12), 60);
+        let outages = log.outages(&scenario, &[(2, 5), (1, 70), (2, 90), (2, 80)]);
+        let periods: Vec<_> = outages.into_iter().map(|outage| (outage.period, outage.is_total)).collect();
+        assert_eq!(periods, [(10..=12, false), (12..=60, true), (60..=80, false)]);
+    }
+
+    #[test]
+    fn a_link_is_certainly_cut_only_between_the_injection_and_the_removal() {
+        let mut log = OutageLog::default();
+        log.on_link_fault(&[(0, 1)], LinkFault::Cut, &(10..=30));
+        log.on_link_fault_end(&[(0, 1)], LinkFault::Cut, &(70..=90));
+        let periods: Vec<_> =
+            log.outages.into_iter().map(|outage| (outage.period, outage.is_total)).collect();
+        assert_eq!(periods, [(10..=30, false), (30..=70, true), (70..=90, false)]);
+    }
+
+    #[test]
+    fn an_overload_rejection_counts_only_close_to_a_slow_write() {
+        use cartwheel_check::{Attempt, Change, Failure, Outcome, Write, WriteId};
+        let failure = Failure { limit: Some(Exemption::Overloaded), timeout_ns: 1_000, ..Failure::default() };
+        let attempt = |(began_ns, ended_ns)| Attempt {
+            node: 1,
+            began_ns,
+            ended_ns,
+            outcome: Outcome::Refused,
+            failure: Some(failure.clone().into()),
+        };
+        let attempts = [(0, 500), (600, 601), (5_000, 5_001)].map(attempt).into();
+        let mut keys = [KeyHistory::default()];
+        keys[0].writes.push(Write {
+            id: WriteId(1),
+            client: 1,
+            change: Change::Put,
+            seen: Vec::new(),
+            attempts,
+        });
+        drop_unproven_overloads(&mut keys);
+        let is_excused = |attempt: &Attempt| attempt.failure.as_ref().unwrap().limit.is_some();
+        assert_eq!(Vec::from_iter(keys[0].writes[0].attempts.iter().map(is_excused)), [true, true, false]);
+    }
+}

@@ -1,0 +1,406 @@
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use cartwheel_check::{Judgement, Ruling, Verdict};
+use cartwheel_sim::counted;
+use cartwheel_sim::internal::{Counter, Scenario, Transcript};
+use cartwheel_sim::report::{Measurements, Requests, percent};
+use serde::Serialize;
+
+use crate::clients::State;
+use crate::director::Director;
+use crate::support::{Ignored, UNCHECKED};
+
+#[derive(Debug, Default)]
+pub struct FaultLog {
+    faults: BTreeMap<&'static str, u64>,
+    left_out: BTreeMap<&'static str, SkippedFaults>,
+    missed: BTreeMap<&'static str, u64>,
+    pub unexpected_exits: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct SkippedFaults {
+    pub times: u64,
+    pub why: &'static str,
+}
+
+impl FaultLog {
+    pub fn record_injected(&mut self, name: &'static str) {
+        *self.faults.entry(name).or_default() += 1;
+    }
+
+    pub fn record_missed(&mut self, name: &'static str) {
+        *self.missed.entry(name).or_default() += 1;
+    }
+
+    pub fn record_skipped(&mut self, name: &'static str, why: &'static str) {
+        self.left_out.entry(name).or_insert(SkippedFaults { times: 0, why }).times += 1;
+    }
+}
+
+#[derive(Debug, Serialize)]
+pub struct Report {
+    /// Flattened into the JSON fields `guarantees` and `exemptions`.
+    #[serde(flatten)]
+    pub judgement: Judgement,
+    /// The build that ran the scenario. The nodes may have run a different one.
+    pub build: &'static str,
+    /// One sentence for each kind of fault that was due but not injected.
+    pub missed_faults: Vec<String>,
+    pub scenario: String,
+    pub seed: u64,
+    pub nodes: u32,
+    pub lasted_ms: u64,
+    /// How long the cluster took to settle after the run, in milliseconds.
+    pub rested_ms: u64,
+    pub faults: BTreeMap<&'static str, u64>,
+    pub left_out: BTreeMap<&'static str, SkippedFaults>,
+    /// The scenario keys that had no effect, each with the reason.
+    pub ignored: Ignored,
+    pub gets: Requests,
+    pub puts: Requests,
+    #[serde(flatten)]
+    pub clients: ClientFigures,
+    /// The clients' counters, and the nodes' counters summed across restarts. The latter can be too low,
+    /// because a killed node loses what it counted since the last poll.
+    pub counters: BTreeMap<String, u64>,
+    pub ended: Vec<String>,
+    pub unsettled: Option<String>,
+    pub odd: Vec<String>,
+    pub unmet: Vec<String>,
+    /// Why the clients could not replay their whole request file.
+    pub file_error: Option<String>,
+    pub verdict: Verdict,
+    /// NaN (`null` in JSON) if there were no requests.
+    pub availability: f64,
+    pub is_available: bool,
+    /// The linearizability verdict, if the scenario asks for one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub linearizable: Option<Ruling>,
+    #[serde(skip)]
+    nonlinearizable_keys_max: u64,
+    #[serde(skip)]
+    pub transcript: Option<Transcript>,
+}
+
+/// The subset of [`Measurements`] that clients can observe.
+#[derive(Debug, Serialize)]
+pub struct ClientFigures {
+    pub visits: u64,
+    pub visits_succeeded: u64,
+    pub gets_first_attempt: u64,
+    pub puts_first_attempt: u64,
+    pub read_your_writes_violations: Option<u64>,
+    pub monotonic_reads_violations: Option<u64>,
+    pub requests_after_duration: Option<u64>,
+}
+
+impl From<Measurements> for ClientFigures {
+    fn from(all: Measurements) -> Self {
+        Self {
+            visits: all.visits,
+            visits_succeeded: all.visits_succeeded,
+            gets_first_attempt: all.gets_first_attempt,
+            puts_first_attempt: all.puts_first_attempt,
+            read_your_writes_violations: all.read_your_writes_violations,
+            monotonic_reads_violations: all.monotonic_reads_violations,
+            requests_after_duration: all.requests_after_duration,
+        }
+    }
+}
+
+impl Report {
+    pub(crate) fn new(
+        director: &Director<'_>,
+        [duration, settle_time]: [Duration; 2],
+        clients: &State,
+        unsettled: Option<String>,
+        (judgement, verdict): (Judgement, Verdict),
+    ) -> Self {
+        let Director { scenario, fault_log, .. } = director;
+        let odd = clients.unexpected.clone();
+        let clients = &clients.clients;
+        let mut counters = director.counters.counters();
+        let mut ignored = director.test_cluster.ignored.clone();
+        let unmet = find_unmet(scenario, fault_log, &counters, &mut ignored);
+        counters.extend(clients.counts().iter().map(|(counter, count)| (counter.name(), *count)));
+        let missed_visits = clients.counts().get(&Counter::MissedVisits).unwrap_or(&0);
+        let (gets, puts) = clients.requests();
+        let attempted = (gets.attempted + puts.attempted + missed_visits) as f64;
+        let availability = (gets.succeeded + puts.succeeded) as f64 / attempted;
+        let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let missed = fault_log
+            .missed
+            .iter()
+            .map(|(name, times)| format!("{times} {name} found no running node or no link"));
+        let late = scenario.fault.iter().filter(|fault| fault.at() >= scenario.duration);
+        let late = late
+            .map(|fault| format!("the {} at {} was due after the end of the run", fault.name(), fault.at()));
+        let availability_min = scenario.expect.availability_min.value();
+        Self {
+            judgement,
+            build: cartwheel_sim::BUILD,
+            missed_faults: missed.chain(late).collect(),
+            scenario: scenario.name.clone(),
+            seed: director.seed,
+            nodes: scenario.cluster.nodes,
+            lasted_ms: ms(duration),
+            rested_ms: ms(settle_time),
+            faults: fault_log.faults.clone(),
+            left_out: fault_log.left_out.clone(),
+            ignored,
+            gets,
+            puts,
+            clients: clients.measurements().into(),
+            counters,
+            ended: fault_log.unexpected_exits.clone(),
+            unsettled,
+            odd,
+            unmet,
+            file_error: clients.file_error().map(str::to_owned),
+            verdict,
+            availability,
+            is_available: availability_min <= 0.0 || availability >= availability_min,
+            linearizable: clients
+                .transcript()
+                .filter(|_| scenario.checks_linearizability())
+                .map(|transcript| transcript.judge_linearizability(scenario).0),
+            nonlinearizable_keys_max: scenario.further.expect.nonlinearizable_keys_max.unwrap_or(0),
+            transcript: clients.transcript().cloned(),
+        }
+    }
+
+    pub fn is_green(&self) -> bool {
+        self.judgement.is_green()
+            && self.verdict.is_green()
+            && self.unsettled.is_none()
+            && self.odd.is_empty()
+            && self.ended.is_empty()
+            && self.unmet.is_empty()
+            && self.file_error.is_none()
+            && self.is_available
+            && self.is_linearizable_enough()
+    }
+
+    fn is_linearizable_enough(&self) -> bool {
+        self.linearizable.as_ref().is_none_or(|ruling| ruling.violations() <= self.nonlinearizable_keys_max)
+    }
+
+    /// Summarizes the run, and names every reason for which it is red.
+    fn headline(&self) -> String {
+        let verdict = &self.verdict;
+        let acked = verdict.acked_writes;
+        let writes = counted(acked as usize, "acknowledged write");
+        let mut parts = vec![match (&self.unsettled, verdict.lost.len()) {
+            (Some(_), _) => format!("{writes}, the cluster did not settle"),
+            (None, 0) if acked == 0 => "no write was acknowledged".to_owned(),
+            (None, 0) => format!("{writes}, none lost, all replicas agree"),
+            (None, 1) => format!("1 of {writes} was lost"),
+            (None, lost) => format!("{lost} of {writes} were lost"),
+        }];
+        parts.extend(
+            self.judgement.broken().map(|(guarantee, _)| format!("the guarantee {guarantee} was broken")),
+        );
+        let problems = [
+            (verdict.lost.is_empty() && !verdict.is_green(), "a key has wrong versions"),
+            (!self.ended.is_empty(), "a node exited unexpectedly"),
+            (!self.odd.is_empty(), "a response was unexpected"),
+            (!self.unmet.is_empty(), "an expected event did not happen"),
+            (self.file_error.is_some(), "the request file was not finished"),
+            (!self.is_available, "availability was too low"),
+            (!self.is_linearizable_enough(), "the history is not linearizable"),
+        ];
+        parts.extend(problems.iter().filter(|(is_found, _)| *is_found).map(|(_, text)| (*text).to_owned()));
+        parts.join(", ")
+    }
+
+    fn write_clients(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (name, Requests { attempted, succeeded, failed, .. }) in
+            [("gets", &self.gets), ("puts", &self.puts)]
+        {
+            write!(f, "{name:13} {succeeded} of {attempted} succeeded")?;
+            let mut failures = failed.by_reason().into_iter().filter(|(_, count)| *count > 0);
+            failures.try_for_each(|(reason, count)| write!(f, ", {count} {reason}"))?;
+            writeln!(f)?;
+        }
+        let count = |counter: Counter| self.counters.get(&counter.name()).unwrap_or(&0);
+        let clients = &self.clients;
+        let missed = count(Counter::MissedVisits);
+        let ClientFigures { visits, visits_succeeded, .. } = clients;
+        writeln!(f, "visits        {visits_succeeded} of {visits} succeeded, {missed} never started")?;
+        if let Some(left @ 1..) = clients.requests_after_duration {
+            writeln!(
+                f,
+                "              {left} requests in the file were not replayed, because `duration` ends before them"
+            )?;
+        }
+        writeln!(f, "availability  {}", percent(self.availability))?;
+        if let Some((writes, reads)) =
+            clients.read_your_writes_violations.zip(clients.monotonic_reads_violations)
+        {
+            let stale = count(Counter::StaleReads);
+            writeln!(
+                f,
+                "staleness     {stale} gets were stale, {writes} broke read-your-writes, {reads} broke monotonic reads"
+            )?;
+        }
+        Ok(())
+    }
+
+    fn findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const SHOWN_MAX: usize = 5;
+        let verdict = &self.verdict;
+        let lost: Vec<String> = verdict.lost.iter().map(|lost| lost.why.clone()).collect();
+        for (guarantee, ruling) in self.judgement.broken() {
+            for example in ruling.examples().iter().take(SHOWN_MAX) {
+                writeln!(f, "{:13} {example}", guarantee.to_string())?;
+            }
+        }
+        for (name, found) in [
+            ("not injected", &self.missed_faults),
+            ("lost", &lost),
+            ("resurrected", &verdict.resurrected),
+            ("false sibling", &verdict.false_siblings),
+            ("applied", &verdict.refused_but_done),
+            ("ended", &self.ended),
+            ("odd answer", &self.odd),
+            ("not reached", &self.unmet),
+            ("unfinished", &Vec::from_iter(self.file_error.clone())),
+        ] {
+            for what in found.iter().take(SHOWN_MAX) {
+                writeln!(f, "{name:13} {what}")?;
+            }
+            if found.len() > SHOWN_MAX {
+                writeln!(f, "              ... and {} more (--json lists all)", found.len() - SHOWN_MAX)?;
+            }
+        }
+        if let Some(ruling) = &self.linearizable {
+            writeln!(f, "Linearizable  {ruling}")?;
+            ruling
+                .examples()
+                .iter()
+                .take(SHOWN_MAX)
+                .try_for_each(|example| writeln!(f, "              {example}"))?;
+        }
+        if let Some(unsettled) = &self.unsettled {
+            writeln!(f, "unsettled     {unsettled}; the final state was not read")?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the expected events that did not happen often enough. Only faults and events that the nodes count
+/// can be checked, so the others are added to `ignored`.
+fn find_unmet(
+    scenario: &Scenario,
+    fault_log: &FaultLog,
+    counters: &BTreeMap<String, u64>,
+    ignored: &mut Ignored,
+) -> Vec<String> {
+    let mut unmet = Vec::new();
+    for (counter, wanted) in &scenario.expect.happened {
+        let name = counter.name();
+        let fault = FAULTS.iter().find(|(counted, _)| *counted == name).map(|(_, fault)| *fault);
+        // Do not expect a fault that was skipped. The report already lists it.
+        let count = match fault {
+            Some(fault) if fault_log.left_out.contains_key(fault) => None,
+            Some(fault) => fault_log.faults.get(fault).or(Some(&0)),
+            None => counters.get(&name),
+        };
+        if fault.is_none() && count.is_none() {
+            ignored.insert(format!("expect.happened.{name}"), UNCHECKED);
+        }
+        if let Some(count) = count.filter(|count| *count < wanted) {
+            unmet.push(format!("{name} {count}, wanted at least {wanted}"));
+        }
+    }
+    unmet
+}
+
+const FAULTS: [(&str, &str); 22] = [
+    ("power_cuts", "power_cut"),
+    ("crashes", "crash"),
+    ("restarts", "restart"),
+    ("partitions", "partition"),
+    ("one_way_cuts", "one_way"),
+    ("partial_partitions", "partial_partition"),
+    ("flappings", "flapping"),
+    ("pauses", "pause"),
+    ("crash_loops", "crash_loop"),
+    ("rolling_restarts", "rolling_restart"),
+    ("clock_jumps", "clock_jump"),
+    ("full_disks", "disk_full"),
+    ("disk_wipes", "wipe_disk"),
+    ("disk_restores", "restore_disk"),
+    ("slow_nodes", "slow_node"),
+    ("late_links", "late_link"),
+    ("joins", "join"),
+    ("leaves", "leave"),
+    ("kills", "kill"),
+    ("suspends", "suspend"),
+    ("replacements", "replace"),
+    ("removals", "remove"),
+];
+
+fn seconds(ms: u64) -> String {
+    format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "verdict       {}: {}", if self.is_green() { "green" } else { "red" }, self.headline())?;
+        writeln!(f, "scenario      {}, seed {}, on {} real nodes", self.scenario, self.seed, self.nodes)?;
+        write!(f, "{}", self.judgement)?;
+        let duration = seconds(self.lasted_ms);
+        let settle_time = seconds(self.rested_ms);
+        let end = if self.unsettled.is_none() { "settled" } else { "did not settle" };
+        writeln!(f, "lasted        {duration}, then {end} in {settle_time}")?;
+        self.write_clients(f)?;
+        let counted = |name: &str, times: &u64| format!("{times} {}", name.replace('_', " "));
+        let faults: Vec<_> = self.faults.iter().map(|(name, times)| counted(name, times)).collect();
+        let faults = if faults.is_empty() { "none".to_owned() } else { faults.join(", ") };
+        writeln!(f, "faults        {faults}")?;
+        for (name, SkippedFaults { times, why }) in &self.left_out {
+            writeln!(f, "left out      {}: {why}", counted(name, times))?;
+        }
+        self.ignored.iter().try_for_each(|(key, why)| writeln!(f, "ignored       {key}: {why}"))?;
+        let counters = self.counters.iter().filter(|(_, count)| **count > 0);
+        let counters: Vec<_> = counters.map(|(name, count)| counted(name, count)).collect();
+        writeln!(f, "counters      {}", counters.join(", "))?;
+        if self.verdict.explained > 0 {
+            let explained = self.verdict.explained;
+            writeln!(f, "shown again   {explained} old versions, which their clients had sent twice")?;
+        }
+        self.findings(f)?;
+        write!(f, "build         {}", self.build)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expected_fault_must_have_been_injected() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../sim-scenarios/shopping-cart.toml");
+        let mut scenario = Scenario::load(path.as_ref()).expect("a scenario");
+        for (counter, fault) in [
+            (Counter::Kills, "kill"),
+            (Counter::Suspends, "suspend"),
+            (Counter::Replacements, "replace"),
+            (Counter::Removals, "remove"),
+        ] {
+            scenario.expect.happened = [(counter, 1)].into();
+            let mut log = FaultLog::default();
+            assert_eq!(
+                find_unmet(&scenario, &log, &BTreeMap::new(), &mut Ignored::new()).len(),
+                1,
+                "{fault}"
+            );
+            log.record_injected(fault);
+            assert_eq!(find_unmet(&scenario, &log, &BTreeMap::new(), &mut Ignored::new()), [""; 0]);
+        }
+    }
+}

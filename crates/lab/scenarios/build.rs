@@ -1,0 +1,40 @@
+//! Embeds the files in `sim-scenarios` in the crate. The directory is a symlink, so that the package includes
+//! the scenarios.
+
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+/// The folder, name and path of a scenario.
+type ScenarioFile = (String, String, PathBuf);
+
+/// Generates an expression listing all scenarios, for `src/lib.rs` to include.
+fn main() -> io::Result<()> {
+    let directory = Path::new("sim-scenarios").canonicalize()?;
+    println!("cargo::rerun-if-changed={}", directory.display());
+    let mut files = Vec::new();
+    find(&directory, "", &mut files)?;
+    files.sort();
+    // The folders in `tests` are also found through their former paths.
+    files.dedup_by(|one, other| one.0 == other.0 && one.1 == other.1);
+    let mut code = String::from("&[\n");
+    for (folder, name, path) in files {
+        code += &format!(
+            "BuiltInScenario {{ folder: {folder:?}, name: {name:?}, text: include_str!({path:?}) }},\n"
+        );
+    }
+    code += "]\n";
+    fs::write(Path::new(&env::var_os("OUT_DIR").unwrap_or_default()).join("scenarios.rs"), code)
+}
+
+fn find(directory: &Path, folder: &str, files: &mut Vec<ScenarioFile>) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+        if path.is_dir() {
+            find(&path, &name, files)?;
+        } else if path.extension().is_some_and(|extension| extension == "toml") {
+            files.push((folder.to_owned(), name, path));
+        }
+    }
+    Ok(())
+}

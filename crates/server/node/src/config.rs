@@ -1,0 +1,708 @@
+//! A node's TOML configuration file. Unknown keys are errors. Every error is a single line that gives the
+//! file, the key, the problem and the allowed values.
+
+mod checks;
+pub(crate) mod endpoint;
+mod environment;
+mod error;
+mod first_ring;
+mod notation;
+mod quorum;
+pub(crate) mod reload;
+mod tls;
+pub(crate) mod web_origin;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::Share;
+use cartwheel_core::read_policy::ReadPolicy;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::version::Policy;
+use cartwheel_core::{Config, NodeConfig};
+use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
+use cartwheel_toml::Mistake;
+pub use error::ConfigError;
+pub(crate) use error::TomlError;
+pub use quorum::QuorumSetting;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+pub use tls::{ClientTls, PeerTls, is_provable};
+
+use self::endpoint::Endpoint;
+use crate::error::FileError;
+use crate::health::Health;
+use crate::metrics::rejections::Rejections;
+use crate::peers::contact::Addresses;
+use crate::planted_bugs::PlantedBug;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReadPolicySetting {
+    #[default]
+    AllAtOnce,
+    Hedged,
+}
+
+/// The contents of a configuration file. `docs/operate/configuration.md` describes each setting.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ConfigFile {
+    pub cluster: String,
+    pub node: String,
+    pub data: PathBuf,
+    #[serde(default = "default_backups")]
+    pub backups: PathBuf,
+    pub http: SocketAddr,
+    pub https: Option<SocketAddr>,
+    pub pb: Option<SocketAddr>,
+    pub peer: SocketAddr,
+    pub advertise: Option<Endpoint>,
+    #[serde(default = "number::<64, _>")]
+    pub partitions: u32,
+    #[serde(default = "default_n")]
+    pub n: u8,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub first_homes: Vec<Vec<String>>,
+    #[serde(default)]
+    pub r: QuorumSetting,
+    #[serde(default)]
+    pub w: QuorumSetting,
+    pub read_policy: Option<ReadPolicySetting>,
+    pub hedge_after_ms: Option<u64>,
+    pub fallbacks_fill_reads: Option<bool>,
+    pub request_timeout_ms: Option<u64>,
+    pub replica_timeout_ms: Option<u64>,
+    pub forward_timeout_ms: Option<u64>,
+    pub probe_interval_ms: Option<u64>,
+    pub hint_interval_ms: Option<u64>,
+    pub anti_entropy_interval_ms: Option<u64>,
+    pub gossip_interval_ms: Option<u64>,
+    pub swim_interval_ms: Option<u64>,
+    pub start_wait_ms: Option<u64>,
+    pub founding_wait_ms: Option<u64>,
+    pub handoff_interval_ms: Option<u64>,
+    pub handoff_batch_max: Option<u32>,
+    pub reap_after_ms: Option<u64>,
+    pub hint_bytes_max: Option<u64>,
+    pub siblings_bytes_max: Option<u64>,
+    pub data_type_bytes_max: Option<u64>,
+    pub background_latency_target_ms: Option<u64>,
+    pub background_window_ms: Option<u64>,
+    pub background_rate_min: Option<u32>,
+    pub background_rate_max: Option<u32>,
+    pub background_pause_factor: Option<u32>,
+    pub past_entries_max: Option<u32>,
+    pub suspect_after: Option<u32>,
+    pub requests_max: Option<u32>,
+    pub storage_wait_max_ms: Option<u64>,
+    pub tombstone_retention_ms: Option<u64>,
+    #[serde(default = "number::<10_000, _>")]
+    pub connections_max: u32,
+    #[serde(default = "number::<{ HEADER_BYTES_MAX as u32 }, _>")]
+    pub header_bytes_max: u32,
+    #[serde(default = "number::<60_000, _>")]
+    pub header_timeout_ms: u64,
+    #[serde(default = "number::<30_000, _>")]
+    pub body_timeout_ms: u64,
+    #[serde(default = "number::<{ BODY_BYTES_MAX as u32 }, _>")]
+    pub body_bytes_max: u32,
+    #[serde(default = "number::<{ 256 << 20 }, _>")]
+    pub bodies_bytes_max: u32,
+    #[serde(default = "number::<10_000, _>")]
+    pub peer_queue_max: u32,
+    #[serde(default = "number::<{ 64 << 20 }, _>")]
+    pub disk_reserve_bytes: u64,
+    #[serde(default = "number::<86_400_000, _>")]
+    pub scrub_interval_ms: u64,
+    #[serde(default = "number::<{ 16 << 20 }, _>")]
+    pub scrub_bytes_per_second: u64,
+    pub flight_bytes_max: Option<u64>,
+    #[serde(default)]
+    pub flight_values: FlightValues,
+    #[serde(default)]
+    pub log: LogFormat,
+    #[serde(default = "number::<200, _>")]
+    pub slow_request_ms: u64,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub riak_defaults: bool,
+    pub security: Option<PathBuf>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub web_origins: Vec<String>,
+    pub tls: Option<PeerTls>,
+    pub client_tls: Option<ClientTls>,
+    #[serde(rename = "member")]
+    pub members: Vec<Member>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Member {
+    pub name: String,
+    pub peer: Endpoint,
+    pub weight: Option<u16>,
+    pub zone: Option<String>,
+}
+
+impl Member {
+    pub fn new(name: String, peer: impl Into<Endpoint>) -> Self {
+        Self { name, peer: peer.into(), weight: None, zone: None }
+    }
+
+    pub(crate) fn id(&self) -> NodeId {
+        NodeId::from_name(&self.name)
+    }
+
+    fn share(&self) -> Share {
+        Share { weight: self.weight.unwrap_or(1), zone: self.zone.clone().unwrap_or_default() }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LogFormat {
+    #[default]
+    Text,
+    Json,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FlightValues {
+    #[default]
+    Whole,
+    /// The value's length and a hash, in place of its content.
+    Hashes,
+}
+
+fn default_backups() -> PathBuf {
+    PathBuf::from("backups")
+}
+
+fn default_n() -> u8 {
+    3
+}
+
+fn number<const DEFAULT: u32, T: From<u32>>() -> T {
+    DEFAULT.into()
+}
+
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The configuration, with paths relative to the process's working directory.
+    pub file: ConfigFile,
+    pub core: NodeConfig,
+    /// Shared between clones, so that these counters are not reset when a process restarts its node.
+    pub(crate) storage_failures: Arc<AtomicU64>,
+    pub(crate) damaged_files: Arc<AtomicU64>,
+    pub(crate) rejections: Arc<Rejections>,
+    pub(crate) health: Health,
+    /// The commit that the binary was built from, for the metrics.
+    pub commit: Option<&'static str>,
+    /// For tests only.
+    #[doc(hidden)]
+    pub planted_bug: Option<PlantedBug>,
+}
+
+pub type SettingsError = FileError<ConfigError>;
+
+impl Settings {
+    /// Reads and validates a configuration file. The error describes the first problem in one line.
+    pub fn load(path: &Path) -> Result<Self, SettingsError> {
+        Self::load_with(path, [])
+    }
+
+    /// Reads a configuration file, and applies overrides from `environment`: `CARTWHEEL_SET_HTTP` overrides
+    /// `http`, and `CARTWHEEL_SET_TLS__CA` overrides `ca` in the `tls` table. Errors state whether the
+    /// problem is in the file or in the environment.
+    pub fn load_with(
+        path: &Path,
+        environment: impl IntoIterator<Item = (String, String)>,
+    ) -> Result<Self, SettingsError> {
+        let fail = |mut error| {
+            let line = match &mut error {
+                ConfigError::Toml(error) | ConfigError::Unquoted { error, .. } => error.line.take(),
+                _ => None,
+            };
+            FileError::Invalid { path: path.to_owned(), line, error: Box::new(error) }
+        };
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| FileError::Unreadable { path: path.to_owned(), error })?;
+        let file = environment::parse_with(&text, environment).map_err(fail)?;
+        Self::new(file.resolve(path.parent().unwrap_or(Path::new("")))).map_err(fail)
+    }
+
+    /// Validates `file`. Errors give the key, the problem and the allowed values.
+    pub fn new(file: ConfigFile) -> Result<Self, ConfigError> {
+        file.check()?;
+        let ring = file.first_ring()?;
+        let core = file.core(ring)?;
+        core.validate()?;
+        Ok(Self {
+            file,
+            core,
+            storage_failures: Arc::default(),
+            damaged_files: Arc::default(),
+            rejections: Arc::default(),
+            health: Health::default(),
+            commit: None,
+            planted_bug: None,
+        })
+    }
+
+    /// Returns the configuration with defaults filled in for all omitted settings, except for
+    /// `flight_bytes_max`, whose default depends on the disk size.
+    pub fn with_defaults(&self) -> ConfigFile {
+        let core = &self.core;
+        let ms = |duration: Duration| Some(duration.as_millis() as u64);
+        let ms_or_off = |duration: Option<Duration>| ms(duration.unwrap_or_default());
+        ConfigFile {
+            read_policy: Some(self.file.read_policy.unwrap_or_default()),
+            hedge_after_ms: Some(self.file.hedge_after_ms.unwrap_or(0)),
+            request_timeout_ms: ms(core.request_timeout),
+            replica_timeout_ms: ms(core.replica_timeout),
+            forward_timeout_ms: ms(core.forward_timeout),
+            probe_interval_ms: ms(core.probe_interval),
+            hint_interval_ms: ms(core.hint_interval),
+            anti_entropy_interval_ms: ms(core.anti_entropy_interval),
+            gossip_interval_ms: ms(core.gossip_interval),
+            swim_interval_ms: ms(core.swim_interval),
+            start_wait_ms: ms(core.start_wait),
+            founding_wait_ms: ms(core.founding_wait),
+            handoff_interval_ms: ms(core.handoff_interval),
+            handoff_batch_max: Some(core.handoff_batch_max),
+            reap_after_ms: ms_or_off(core.reap_after),
+            hint_bytes_max: Some(core.hint_bytes_max),
+            siblings_bytes_max: core.siblings_bytes_max,
+            data_type_bytes_max: core.data_type_bytes_max,
+            background_latency_target_ms: ms_or_off(core.background_latency_target),
+            background_window_ms: ms(core.background_window),
+            background_rate_min: Some(core.background_rate_min),
+            background_rate_max: Some(core.background_rate_max),
+            background_pause_factor: Some(core.background_pause_factor),
+            past_entries_max: Some(core.past_entries_max),
+            suspect_after: Some(core.suspect_after),
+            requests_max: Some(core.requests_max),
+            storage_wait_max_ms: ms_or_off(core.storage_wait_max),
+            tombstone_retention_ms: ms_or_off(core.tombstone_retention),
+            fallbacks_fill_reads: Some(core.fallbacks_fill_reads),
+            ..self.file.clone()
+        }
+    }
+}
+
+impl ConfigFile {
+    /// Creates a configuration with the given settings, and defaults for all others.
+    pub fn new(
+        cluster: String,
+        node: String,
+        http: SocketAddr,
+        peer: SocketAddr,
+        members: Vec<Member>,
+    ) -> Self {
+        let required =
+            json!({ "cluster": "", "node": "", "data": "data", "http": http, "peer": peer, "member": [] });
+        let file: Self = serde_json::from_value(required).expect("all other settings have a default");
+        Self { cluster, node, members, ..file }
+    }
+
+    /// Describes the settings that are fixed when a cluster is bootstrapped.
+    pub(crate) fn shape_text(&self) -> String {
+        format!("{} partitions, n = {}", self.partitions, self.n)
+    }
+
+    /// Returns `true` if the configuration lists this node as a member. Otherwise, the node has to join.
+    pub fn is_founder(&self) -> bool {
+        self.members.iter().any(|member| member.name == self.node)
+    }
+
+    /// Returns the addresses at which other nodes and clients reach this node.
+    pub(crate) fn addresses(&self) -> Result<Addresses, ConfigError> {
+        let own_entry = self.members.iter().find(|member| member.name == self.node);
+        let peer = self.advertise.clone().or(own_entry.map(|member| member.peer.clone()));
+        let peer = peer.unwrap_or_else(|| self.peer.into());
+        if peer.ip().is_some_and(|ip| ip.is_unspecified()) {
+            return Err(ConfigError::Unreachable { peer });
+        }
+        let public_address = |address: SocketAddr| {
+            if address.ip().is_unspecified() { peer.with_port(address.port()) } else { address.into() }
+        };
+        let http = Some(public_address(self.http));
+        let https = self.https.map(public_address);
+        Ok(Addresses { peer, http, https })
+    }
+
+    /// Returns room for two values of the maximum size. The upper bound exists because partitioned nodes may
+    /// each accept this much, and all of it must later fit into one record.
+    fn bytes_of_two_siblings(&self) -> u64 {
+        (2 * u64::from(self.body_bytes_max)).min(48 << 20)
+    }
+
+    fn core(&self, ring: Ring) -> Result<NodeConfig, ConfigError> {
+        let mut core = Config::new(NodeId::from_name(&self.node), ring);
+        core.founders = self.members.iter().map(Member::id).collect();
+        core.shares =
+            self.members.iter().map(|member| (member.id(), member.share())).collect::<BTreeMap<_, _>>();
+        core.contact = self.addresses()?.contact(&self.node);
+        core.n = self.n;
+        core.r = self.r.0;
+        core.w = self.w.0;
+        if self.riak_defaults {
+            core.policy = Policy::OneValue;
+        }
+        for (value, setting) in [
+            (self.request_timeout_ms, &mut core.request_timeout),
+            (self.replica_timeout_ms, &mut core.replica_timeout),
+            (self.forward_timeout_ms, &mut core.forward_timeout),
+            (self.probe_interval_ms, &mut core.probe_interval),
+            (self.hint_interval_ms, &mut core.hint_interval),
+            (self.anti_entropy_interval_ms, &mut core.anti_entropy_interval),
+            (self.gossip_interval_ms, &mut core.gossip_interval),
+            (self.swim_interval_ms, &mut core.swim_interval),
+            (self.start_wait_ms, &mut core.start_wait),
+            (self.handoff_interval_ms, &mut core.handoff_interval),
+            (self.background_window_ms, &mut core.background_window),
+        ] {
+            *setting = value.map_or(*setting, Duration::from_millis);
+        }
+        let mut core = NodeConfig::for_production(core);
+        core.tombstone_retention.take_if(|_| self.reap_after_ms.is_some());
+        core.founding_wait = self.founding_wait_ms.map_or(core.founding_wait, Duration::from_millis);
+        core.fallbacks_fill_reads = self.fallbacks_fill_reads.unwrap_or(core.fallbacks_fill_reads);
+        for (value, setting) in [
+            (self.storage_wait_max_ms, &mut core.storage_wait_max),
+            (self.tombstone_retention_ms, &mut core.tombstone_retention),
+            (self.reap_after_ms, &mut core.base.reap_after),
+            (self.background_latency_target_ms, &mut core.base.background_latency_target),
+        ] {
+            *setting = match value {
+                None => *setting,
+                Some(0) => None,
+                Some(ms) => Some(Duration::from_millis(ms)),
+            };
+        }
+        if self.read_policy == Some(ReadPolicySetting::Hedged) {
+            let after = self.hedge_after_ms.filter(|ms| *ms > 0).map(Duration::from_millis);
+            core.read_policy = ReadPolicy::Hedged { after };
+        }
+        core.background_rate_min = self.background_rate_min.unwrap_or(core.background_rate_min);
+        core.background_rate_max = self.background_rate_max.unwrap_or(core.background_rate_max);
+        core.background_pause_factor = self.background_pause_factor.unwrap_or(core.background_pause_factor);
+        core.handoff_batch_max = self.handoff_batch_max.unwrap_or(core.handoff_batch_max);
+        core.hint_bytes_max = self.hint_bytes_max.unwrap_or(core.hint_bytes_max);
+        core.siblings_bytes_max =
+            self.siblings_bytes_max.or(core.siblings_bytes_max.max(Some(self.bytes_of_two_siblings())));
+        core.data_type_bytes_max = self.data_type_bytes_max.or(core.data_type_bytes_max);
+        core.past_entries_max = self.past_entries_max.unwrap_or(core.past_entries_max);
+        core.suspect_after = self.suspect_after.unwrap_or(core.suspect_after);
+        core.requests_max = self.requests_max.unwrap_or(core.requests_max);
+        Ok(core)
+    }
+}
+
+fn parse(text: &str) -> Result<ConfigFile, ConfigError> {
+    notation::parse(text).map_err(|mistake| match mistake {
+        Mistake::Syntax { line, message } => syntax_error(text, line, message),
+        Mistake::Value { path, message } => TomlError::at_key(text, path, message).into(),
+    })
+}
+
+/// Creates a syntax error such as `line 3: http: invalid float`. The parser does not report the key, so it is
+/// extracted from the line.
+fn syntax_error(text: &str, line: usize, message: String) -> ConfigError {
+    let (key, value) = text.lines().nth(line - 1).unwrap_or_default().split_once('=').unwrap_or_default();
+    let key = key.trim();
+    let value = value.split('#').next().unwrap_or_default().trim();
+    let is_bare_text = !value.is_empty() && !value.contains(['"', '\'', '[', ']', '{', '}', '=']);
+    let quoted = format!("{key} = {}", toml::Value::from(value));
+    let error = TomlError { line: Some(line), key: key.to_owned(), message };
+    if is_bare_text && is_fixed_by(text, line, &quoted) {
+        ConfigError::Unquoted { error, value: value.to_owned() }
+    } else {
+        error.into()
+    }
+}
+
+/// Returns whether replacing line `number` with `replacement` would fix the error on that line.
+fn is_fixed_by(text: &str, number: usize, replacement: &str) -> bool {
+    let mut lines: Vec<&str> = text.lines().collect();
+    lines[number - 1] = replacement;
+    let key = replacement.split(' ').next().unwrap_or_default();
+    match notation::parse(&lines.join("\n")) {
+        Ok(_) => true,
+        Err(Mistake::Value { path, .. }) => path.rsplit('.').next() != Some(key),
+        // Another syntax error, possibly on the same line, kept the parser from checking types.
+        Err(Mistake::Syntax { line, .. }) => line != number,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::Quorum;
+
+    use super::*;
+
+    const GOOD: &str = r#"
+        cluster = "shop"
+        node = "n1"
+        data = "data"
+        http = "127.0.0.1:8098"
+        peer = "127.0.0.1:8099"
+        n = 1
+        w = "all"
+        r = 1
+        [[member]]
+        name = "n1"
+        peer = "127.0.0.1:8099"
+    "#;
+
+    fn error_of(text: &str) -> String {
+        match parse(text).and_then(Settings::new) {
+            Ok(settings) => panic!("accepted: {settings:?}"),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    #[test]
+    fn a_valid_file_survives_a_round_trip() {
+        let settings = parse(GOOD).and_then(Settings::new).expect("valid");
+        assert_eq!((settings.core.w, settings.core.r), (Quorum::All, Quorum::Count(1)));
+        assert_eq!(settings.core.ring.members(), [NodeId::from_name("n1")]);
+        let written = toml::to_string(&settings.file).expect("serializable");
+        assert_eq!(parse(&written), Ok(settings.file), "`serve` can read what `dev` writes");
+    }
+
+    #[test]
+    fn explicit_defaults_are_equivalent_to_omitted_settings() {
+        let settings = parse(GOOD).and_then(Settings::new).expect("valid");
+        let written = toml::to_string(&settings.with_defaults()).expect("serializable");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/operate/configuration.md");
+        let page = std::fs::read_to_string(page).expect("the page about the configuration");
+        for key in settings_in(&page).filter(|key| key.ends_with("_ms") || key.ends_with("_max")) {
+            assert!(key == "flight_bytes_max" || written.contains(&format!("{key} = ")), "{key} is missing");
+        }
+        let again = parse(&written).and_then(Settings::new).expect("valid");
+        assert_eq!(format!("{:?}", again.core), format!("{:?}", settings.core));
+    }
+
+    /// Returns the names of the settings in the first TOML example of a page.
+    fn settings_in(page: &str) -> impl Iterator<Item = &str> {
+        let example = page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
+        let lines = example.expect("an example").lines();
+        lines.filter_map(|line| Some(line.trim_start_matches("# ").split_once(" = ")?.0))
+    }
+
+    #[test]
+    fn a_node_outside_the_list_of_members_is_a_new_node() {
+        let text = GOOD.replace("node = \"n1\"", "node = \"n9\"").replace("8098", "9098");
+        let text = text.replacen("8099", "9099", 1).replace("n = 1", "n = 3");
+        let settings = parse(&text).and_then(Settings::new).expect("valid");
+        assert!(!settings.file.is_founder());
+        assert_eq!(settings.core.contact.address, "peer=127.0.0.1:9099,http=127.0.0.1:9098,n=ring");
+        assert_eq!(settings.core.founders, [NodeId::from_name("n1")]);
+    }
+
+    #[test]
+    fn the_ring_depends_on_the_weights_of_the_members() {
+        let text = format!(
+            "{GOOD}\nweight = 3\nzone = \"east\"\n[[member]]\nname = \"n2\"\npeer = \"127.0.0.1:1\"\nzone = \"west\""
+        );
+        let settings = parse(&text).and_then(Settings::new).expect("valid");
+        let owns = |name| {
+            let owners = settings.core.ring.owners().iter();
+            owners.filter(|owner| **owner == NodeId::from_name(name)).count()
+        };
+        assert_eq!((owns("n1"), owns("n2")), (48, 16));
+        assert_eq!(settings.core.shares[&NodeId::from_name("n2")].zone, "west");
+        let written = toml::to_string(&settings.file).expect("serializable");
+        assert_eq!(parse(&written), Ok(settings.file));
+    }
+
+    #[test]
+    fn paths_are_relative_to_the_file() {
+        let text = GOOD.replace("n = 1", "https = \"127.0.0.1:8443\"\nsecurity = \"users.toml\"\nn = 1")
+            + "[tls]\nca = \"../ca.pem\"\ncertificate = \"n1.pem\"\nkey = \"/keys/n1.key\"\n"
+            + "[client_tls]\ncertificate = \"n1.pem\"\nkey = \"n1.key\"\nclient_ca = \"ca.pem\"";
+        let file = parse(&text).expect("valid");
+        let resolved = file.clone().resolve(Path::new("/etc/n1"));
+        assert_eq!(resolved.security.as_deref(), Some(Path::new("/etc/n1/users.toml")));
+        let tls = resolved.tls.as_ref().expect("TLS is configured");
+        assert_eq!([&tls.ca, &tls.key], [Path::new("/etc/n1/../ca.pem"), Path::new("/keys/n1.key")]);
+        let client_tls = resolved.client_tls.as_ref().expect("TLS is configured");
+        assert_eq!(client_tls.client_ca.as_deref(), Some(Path::new("/etc/n1/ca.pem")));
+        assert_eq!(resolved.relative_to(Path::new("/etc/n1")), file);
+        assert_eq!(parse(&toml::to_string(&file).expect("serializable")), Ok(file));
+    }
+
+    #[test]
+    fn zero_disables_and_a_missing_value_keeps_the_default() {
+        let with = |line: &str| {
+            let text = GOOD.replace("n = 1", &format!("{line}\nn = 1"));
+            let core = parse(&text).and_then(Settings::new).expect("valid").core;
+            (core.reap_after, core.background_latency_target)
+        };
+        let reap = Some(Duration::from_secs(10));
+        let target = Some(Duration::from_millis(50));
+        assert_eq!(with("reap_after_ms = 0"), (None, target));
+        assert_eq!(with("reap_after_ms = 20000"), (Some(Duration::from_secs(20)), target));
+        assert_eq!(with("request_timeout_ms = 20000"), (Some(Duration::from_secs(20)), target));
+        assert_eq!(with("background_latency_target_ms = 0"), (reap, None));
+        assert_eq!(with(""), (reap, target));
+    }
+
+    #[test]
+    fn the_wait_for_the_disk_follows_the_request_timeout_unless_it_is_set() {
+        let with = |line: &str| parse(&format!("{line}{GOOD}")).and_then(Settings::new).expect("valid").core;
+        let default = with("").storage_wait_max.expect("a limit");
+        assert_eq!(with("request_timeout_ms = 10000").storage_wait_max, Some(default * 2));
+        assert_eq!(with("storage_wait_max_ms = 70").storage_wait_max, Some(Duration::from_millis(70)));
+        assert_eq!(with("storage_wait_max_ms = 0").storage_wait_max, None);
+    }
+
+    #[test]
+    fn fallbacks_fill_reads_unless_that_is_turned_off() {
+        let with = |line: &str| parse(&format!("{line}{GOOD}")).and_then(Settings::new).expect("valid").core;
+        assert!(with("").fallbacks_fill_reads);
+        assert!(!with("fallbacks_fill_reads = false").fallbacks_fill_reads);
+    }
+
+    fn assert_refused(cases: &[(String, &str)]) {
+        for (text, expected) in cases {
+            let why = error_of(text);
+            assert!(why.contains(*expected), "{why:?} should say {expected:?}");
+            assert_eq!(why.lines().count(), 1, "{why:?}");
+        }
+    }
+
+    #[test]
+    fn tls_settings_and_request_limits_are_checked() {
+        assert_refused(&[
+            (
+                GOOD.replace("n = 1", "https = \"127.0.0.1:8443\"\nn = 1"),
+                "https: needs a [client_tls] with certificate and key",
+            ),
+            (
+                format!("{GOOD}\n[client_tls]\ncertificate = \"a\"\nkey = \"b\""),
+                "client_tls: no listener uses it; set https or pb",
+            ),
+            (
+                format!("{GOOD}\n[tls]\nca = \"a\"\ncertificate = \"b\"\nkey = \"c\"")
+                    .replace("\"n1\"", "\"n 1\""),
+                "member.name: a certificate cannot name \"n 1\"; [tls] requires DNS names",
+            ),
+            (format!("{GOOD}\n[tls]\nca = \"a\"\nkey = \"c\""), "missing field `certificate`"),
+            (
+                GOOD.replace("n = 1", "header_bytes_max = 100\nn = 1"),
+                "header_bytes_max: 100 is not allowed; expected 8192..=1048576",
+            ),
+            (
+                GOOD.replace("n = 1", "bodies_bytes_max = 1000\nn = 1"),
+                "bodies_bytes_max: 1000 is not allowed; expected 8388608 (body_bytes_max)..=",
+            ),
+        ]);
+    }
+
+    #[test]
+    fn every_error_is_one_line_with_the_key_and_the_allowed_values() {
+        let cases = [
+            (
+                GOOD.replace("w = \"all\"", "ww = 1"),
+                "ww: unknown field `ww`, expected one of `cluster`, `node`",
+            ),
+            (
+                GOOD.replace("w = \"all\"", "w = \"some\""),
+                "w: invalid value: string \"some\", expected an integer",
+            ),
+            (GOOD.replace("n = 1", "n = 300"), "n: invalid value: integer `300`, expected u8"),
+            (GOOD.replace("n = 1", "n = 2"), "n = 2: must be in 1..=1"),
+            (
+                GOOD.replace("n = 1", "pb = \"127.0.0.1:8098\"\nn = 1"),
+                "pb: 127.0.0.1:8098 is already used by http; choose another address",
+            ),
+            (
+                GOOD.replace("n = 1", "reap_after_ms = 5\nn = 1"),
+                "reap_after_ms: 5 is not allowed; expected 0 (never)",
+            ),
+            (
+                GOOD.replace("n = 1", "background_rate_min = 9\nbackground_rate_max = 8\nn = 1"),
+                "background_rate_min = 9: must be in 1..=8 (background_rate_max)",
+            ),
+            (
+                GOOD.replace("n = 1", "background_rate_max = 0\nn = 1"),
+                "background_rate_max: 0 is not allowed; expected 1..=",
+            ),
+            (
+                GOOD.replace("n = 1", "swim_interval_ms = 9\nn = 1"),
+                "swim_interval_ms: 9 is not allowed; expected 10..=",
+            ),
+            (format!("{GOOD}\nweight = 0"), "member.weight: 0 is not allowed; expected 1..=65535"),
+            (GOOD.replace("node = \"n1\"", "node = \"n9\""), "peer: 127.0.0.1:8099 belongs to member \"n1\""),
+            (
+                GOOD.replace("n = 1", "advertise = \"10.0.0.1:8099\"\nn = 1"),
+                "advertise: 10.0.0.1:8099 is not the address that members use for this node; use 127.0.0.1:8099",
+            ),
+            (
+                GOOD.replace("node = \"n1\"", "node = \"n9\"")
+                    .replace("peer = \"127.0.0.1:8099\"\n        n", "peer = \"0.0.0.0:1\"\n        n"),
+                "peer: 0.0.0.0:1 is not an address that other nodes can reach; set advertise",
+            ),
+            (GOOD.replace("data = \"data\"", ""), "missing field `data`"),
+            (
+                GOOD.replace("n = 1", "partitions = 100\nn = 1"),
+                "partitions: 100; must be a power of two from 8 to 65536",
+            ),
+            (
+                GOOD.replace("n = 1", "body_bytes_max = 0\nn = 1"),
+                "body_bytes_max: 0 is not allowed; expected 1..=",
+            ),
+            (GOOD.replace("r = 1", "r = 2"), "r: 2 is not allowed; expected 1..=1 (n), one, quorum, all"),
+            (
+                GOOD.replace("r = 1", "hint_interval_ms = 0"),
+                "hint_interval_ms: 0 is not allowed; expected 1..=",
+            ),
+            (GOOD.replace("8098", "port"), "http: cannot listen on \"127.0.0.1:port\""),
+            (
+                format!("{GOOD}\n[[member]]\nname = \"n1\"\npeer = \"127.0.0.1:1\""),
+                "member.name: \"n1\" is listed twice",
+            ),
+        ];
+        assert_refused(&cases);
+    }
+
+    #[test]
+    fn quotes_are_suggested_only_where_they_help() {
+        let hint = |line: &str| {
+            let error = error_of(&GOOD.replace("data = \"data\"", line));
+            error.split_once("; strings need quotes: ").map(|(_, hint)| hint.to_owned())
+        };
+        assert_eq!(hint("data = C:\\data").as_deref(), Some("data = 'C:\\data'"));
+        assert_eq!(hint("data = \"data\"\npartitions = 64,"), None);
+        assert_eq!(
+            hint("data = \"data\"\nheader_bytes_max = 64 KiB").as_deref(),
+            Some("header_bytes_max = \"64 KiB\"")
+        );
+        assert_eq!(hint("data = \"data\"\npartitions = 64\npartitions = 64"), None);
+    }
+
+    #[test]
+    fn a_syntax_error_reports_the_line_and_the_key() {
+        let cases = [
+            (GOOD.replace("n = 1", "n = = 1"), "line 7: n: "),
+            (
+                GOOD.replace("\"127.0.0.1:8098\"", "127.0.0.1:8098 # for clients"),
+                "; strings need quotes: http = \"127.0.0.1:8098\"",
+            ),
+            (GOOD.replace("\"127.0.0.1:8098\"", "127.0.0.1:8098"), "line 5: http: "),
+            (GOOD.replace("\"data\"", "\"data"), "line 4: data: "),
+            (GOOD.replace("w = \"all\"", "w = \"all\"\nw = \"one\""), "line 9: w: duplicate key"),
+            (GOOD.replace("n = 1", "n = 1\nn = 2"), "line 8: n: duplicate key"),
+            (GOOD.replace("[[member]]", "[[member]"), "line 10: "),
+        ];
+        assert_refused(&cases);
+    }
+}
