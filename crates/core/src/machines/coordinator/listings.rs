@@ -26,6 +26,7 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use self::merge::{PartBuilder, Source};
 use self::plan::{UncoveredPartition, plan};
@@ -399,33 +400,28 @@ impl ActiveListing {
         partitions: &[Partition],
         after: Option<&Entry>,
     ) -> Result<Vec<Stream>, ListingError> {
-        let is_available = |node: NodeId, partition: Partition| {
-            let has_failed = self.failed_homes.contains_key(&(partition, node));
-            let recovers = node == cx.me() && cx.env.recovering.contains(&partition);
-            !has_failed && !recovers && (node == cx.me() || !cx.env.is_unavailable(node))
-        };
-        let available = |partition, n| {
-            let homes = cx.env.cluster.ring.read_homes(partition, n).iter().copied();
-            homes.filter(move |home| is_available(*home, partition))
-        };
-        let lag = |node: NodeId| self.lags.get(&node).copied().unwrap_or_default();
-        let homes = |partition, n| {
-            let least = available(partition, n).map(lag).min();
-            available(partition, n).filter(move |home| Some(lag(*home)) == least)
-        };
         let HomeCounts { least, now } = self.homes;
-        let first_lag = |partition| available(partition, least).map(lag).min();
-        // A first home that is behind may still have the only copy of old keys, so both homes are read.
-        let needs_other_home = |partition: &Partition| {
-            first_lag(*partition).is_none_or(|first| {
-                first > assumed_lag(cx) && available(*partition, now).any(|home| lag(home) < first)
-            })
-        };
-        let all = || partitions.iter().copied();
-        let of_first_homes: Vec<Partition> = all().filter(|one| first_lag(*one).is_some()).collect();
+        let mut of_first_homes = Vec::new();
+        let mut of_any_home = Vec::new();
+        for &partition in partitions {
+            let Some(first_lag) = self.least_lag(cx, partition, least) else {
+                of_any_home.push(partition);
+                continue;
+            };
+            of_first_homes.push(partition);
+            // A first home that is behind may still have the only copy of old keys, so both homes are read.
+            if first_lag > assumed_lag(cx)
+                && self.least_lag(cx, partition, now).is_some_and(|lag| lag < first_lag)
+            {
+                of_any_home.push(partition);
+            }
+        }
         let mut streams = Vec::new();
-        for (n, partitions) in [(least, of_first_homes), (now, all().filter(needs_other_home).collect())] {
-            let plan = plan(&partitions, cx.me(), |partition| homes(partition, n));
+        for (n, partitions) in [(least, of_first_homes), (now, of_any_home)] {
+            let plan = plan(&partitions, cx.me(), |partition| {
+                let least_lag = self.least_lag(cx, partition, n);
+                self.available_homes(cx, partition, n).filter(move |home| Some(self.lag(*home)) == least_lag)
+            });
             let plan = plan.map_err(|UncoveredPartition(partition)| ListingError::Uncovered { partition })?;
             streams.extend(plan.into_iter().map(|one| Stream {
                 node: one.node,
@@ -438,6 +434,25 @@ impl ActiveListing {
             }));
         }
         Ok(streams)
+    }
+
+    fn available_homes(&self, cx: &Cx, partition: Partition, n: u8) -> impl Iterator<Item = NodeId> {
+        cx.env.cluster.ring.read_homes(partition, n).iter().copied().filter(move |&home| {
+            let is_unavailable = if home == cx.me() {
+                cx.env.recovering.contains(&partition)
+            } else {
+                cx.env.is_unavailable(home)
+            };
+            !is_unavailable && !self.failed_homes.contains_key(&(partition, home))
+        })
+    }
+
+    fn least_lag(&self, cx: &Cx, partition: Partition, n: u8) -> Option<Duration> {
+        self.available_homes(cx, partition, n).map(|home| self.lag(home)).min()
+    }
+
+    fn lag(&self, node: NodeId) -> Duration {
+        self.lags.get(&node).copied().unwrap_or_default()
     }
 }
 

@@ -68,15 +68,9 @@ impl Record {
         settings: Coordination<'_>,
     ) -> Result<Version, UpdateError> {
         let past = self.past_of(write, settings);
-        // Expired values must not pile up in a lane behind a live value, because no write could replace them
-        // there.
-        let time_left = |expiry: Expiry| expiry.0.0.saturating_sub(write.written_at.0);
-        let blocks = |version: &Version| {
-            let lives_far_longer = time_left(version.expiry) / 2 > time_left(write.expiry);
-            (version.has_expired() || lives_far_longer) && !past.contains(version.dot)
-        };
         let is_free = |lane: Actor| {
-            !self.siblings.versions().iter().any(|version| version.dot.actor == lane && blocks(version))
+            let mut in_lane = self.siblings.versions().iter().filter(|version| version.dot.actor == lane);
+            in_lane.all(|version| past.contains(version.dot) || !blocks_lane(version, write))
         };
         Ok(Version {
             dot: self.next_dot(0..CHANGE_LANE, is_free, &write.context.0, settings)?,
@@ -180,32 +174,22 @@ impl Record {
     fn spent_tombstones(&self, context: &VersionVector) -> impl Iterator<Item = &Version> {
         let versions = self.siblings.versions();
         let is_stamped = self.is_stamped();
-        let is_unseen = move |version: &&Version| !context.contains(version.dot);
-        let clocks: Vec<&VersionVector> =
-            versions
-                .iter()
-                .filter(is_unseen)
-                .filter_map(|version| {
-                    if let Value::DataType(value) = &version.value { Some(value.clock()) } else { None }
-                })
-                .collect();
-        let must_stay = |version: &&Version| {
-            let knows_content = |clock: &&VersionVector| {
-                let mut dots = version.past.entries().iter().chain([&version.dot]);
-                dots.any(|dot| dot.actor.is_change_lane() || clock.counter(dot.actor) > 0)
-            };
-            !version.has_expired() || clocks.iter().any(knows_content)
-        };
-        let staying: Vec<Dot> =
-            versions.iter().filter(is_unseen).filter(must_stay).map(|version| version.dot).collect();
-        let is_spent = move |version: &Version| {
+        let unseen = versions.iter().filter(|version| !context.contains(version.dot));
+        let mut staying = Vec::new();
+        for version in unseen.clone() {
+            if !version.has_expired() || unseen.clone().any(|other| knows_content_of(version, other)) {
+                staying.push(version.dot);
+            }
+        }
+        versions.iter().filter(move |version| {
             let Dot { actor, counter } = version.dot;
-            version.has_expired()
-                && !actor.is_change_lane()
-                && !staying.iter().any(|dot| dot.actor == actor && dot.counter <= counter)
-        };
-        let may_be_renewed = |version: &Version| version.has_expired() && version.dot.actor.is_change_lane();
-        versions.iter().filter(move |version| (is_stamped && !may_be_renewed(version)) || is_spent(version))
+            if !version.has_expired() {
+                return is_stamped;
+            }
+            // The expired content of a data type may still be renewed.
+            !actor.is_change_lane()
+                && (is_stamped || !staying.iter().any(|dot| dot.actor == actor && dot.counter <= counter))
+        })
     }
 
     /// Returns whether `write` was forwarded, and a stored version is at least as recent. The client of that
@@ -240,18 +224,18 @@ impl Record {
         settings: Coordination<'_>,
     ) -> Result<Dot, UpdateError> {
         let highest_known = |actor| self.siblings.counter(actor).max(context.counter(actor));
-        let continued = |last: Dot| {
-            let actor = lanes.clone().map(|lane| last.actor.in_lane(lane)).find(|&actor| is_free(actor))?;
-            let may_continue = actor.store == settings.mint.store
-                && actor.boot >= settings.continuous_since
-                && highest_known(actor) <= last.counter;
-            Dot { actor, ..last }.next().filter(|_| may_continue)
-        };
-        let minted = || {
-            let actor = settings.mint.in_lane(lanes.start);
-            Dot { actor, counter: highest_known(actor) }.next()
-        };
-        self.last_dot.and_then(continued).or_else(minted).ok_or(UpdateError::Spent)
+        if let Some(last) = self.last_dot
+            && let Some(actor) =
+                lanes.clone().map(|lane| last.actor.in_lane(lane)).find(|&actor| is_free(actor))
+            && actor.store == settings.mint.store
+            && actor.boot >= settings.continuous_since
+            && highest_known(actor) <= last.counter
+            && let Some(next) = (Dot { actor, ..last }).next()
+        {
+            return Ok(next);
+        }
+        let actor = settings.mint.in_lane(lanes.start);
+        Dot { actor, counter: highest_known(actor) }.next().ok_or(UpdateError::Spent)
     }
 }
 
@@ -261,4 +245,18 @@ pub(super) fn actors(state: &Siblings) -> Vec<Actor> {
 
 fn has_data_type(state: &Siblings) -> bool {
     state.versions().iter().any(|version| matches!(version.value, Value::DataType(_)))
+}
+
+/// Returns whether `write` must avoid the lane of `version`. Expired values must not pile up behind a live
+/// value, because no write could replace them there.
+fn blocks_lane(version: &Version, write: &Write) -> bool {
+    let time_left = |expiry: Expiry| expiry.0.0.saturating_sub(write.written_at.0);
+    version.has_expired() || time_left(version.expiry) / 2 > time_left(write.expiry)
+}
+
+/// Returns whether `other` is a data type with content that `version` may have seen.
+fn knows_content_of(version: &Version, other: &Version) -> bool {
+    let Value::DataType(value) = &other.value else { return false };
+    let mut dots = version.past.entries().iter().chain([&version.dot]);
+    dots.any(|dot| dot.actor.is_change_lane() || value.clock().counter(dot.actor) > 0)
 }

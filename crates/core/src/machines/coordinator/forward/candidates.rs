@@ -42,15 +42,21 @@ pub(super) fn candidates(cx: &mut Cx, put: &PutRequest) -> Vec<NodeId> {
 /// A stand-in adds an actor to the key whenever it has handed off its copy. So it is no option for a data type,
 /// whose clock is never pruned, or for a site that never has a home of the key.
 fn turn_of_stand_in(cx: &Cx, put: &PutRequest, homes: &[NodeId]) -> Option<usize> {
-    let zone_of = |node: NodeId| cx.env.cluster.members.get(&node).map(|member| &member.share.value.zone);
-    let is_local = |home: &NodeId| zone_of(*home) == zone_of(cx.me());
-    let is_distant = |home: &NodeId| !is_local(home) && cx.distance_to(*home) >= NOTABLE_DELAY;
-    let may_stand_in = homes.iter().any(is_distant)
-        && homes.iter().any(is_local)
+    let may_stand_in = homes.iter().any(|home| is_distant(cx, *home))
+        && homes.iter().any(|home| is_local(cx, *home))
         && put.needs.sloppy
         && matches!(put.write.value, WriteContent::Value(_))
         && cx.effective_props(&put.key).datatype.is_none()
         && !cx.is_busy();
     let time_max = may_stand_in.then(|| cx.put_time_at(cx.me()) * 3 / 2 + 2 * NOTABLE_DELAY)?;
-    homes.iter().position(|home| is_distant(home) || cx.put_time_at(*home) > time_max)
+    homes.iter().position(|home| is_distant(cx, *home) || cx.put_time_at(*home) > time_max)
+}
+
+fn is_local(cx: &Cx, node: NodeId) -> bool {
+    let zone_of = |node: NodeId| cx.env.cluster.members.get(&node).map(|member| &member.share.value.zone);
+    zone_of(node) == zone_of(cx.me())
+}
+
+fn is_distant(cx: &Cx, node: NodeId) -> bool {
+    !is_local(cx, node) && cx.distance_to(node) >= NOTABLE_DELAY
 }

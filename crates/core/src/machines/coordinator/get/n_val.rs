@@ -87,18 +87,18 @@ impl Get {
     /// Returns whether, for some former `n_val`, too few homes have replied and more still can.
     pub(super) fn awaits_former_homes(&self, cx: &Cx) -> bool {
         let Some(counts) = self.other_homes.counts.clone() else { return false };
-        let lacks_replies = |count: u8| {
-            let homes = self.other_homes.first(count);
-            let reads = || self.reads.iter().filter(|read| homes.contains(&read.node));
-            // If a majority of these homes has acknowledged a write, any half of them includes one that has
-            // it.
-            let replies = reads().filter(|read| read.state().is_some()).count();
-            replies < usize::from(count.div_ceil(2)) && reads().any(|read| read.may_reply(cx))
-        };
         // The quorum covers the current `n_val`, unless replies from the other homes helped to meet it.
         let n = self.tally.needs().n;
-        let is_uncovered = |count: &u8| *count != n || usize::from(n) < self.other_homes.of_partition.len();
-        counts.filter(is_uncovered).any(lacks_replies)
+        let has_other_homes = usize::from(n) < self.other_homes.of_partition.len();
+        counts.filter(|count| *count != n || has_other_homes).any(|count| self.awaits_first_homes(cx, count))
+    }
+
+    fn awaits_first_homes(&self, cx: &Cx, count: u8) -> bool {
+        let homes = self.other_homes.first(count);
+        let mut reads = self.reads.iter().filter(|read| homes.contains(&read.node));
+        // If a majority of these homes has acknowledged a write, any half of them includes one that has it.
+        let replies = reads.clone().filter(|read| read.state().is_some()).count();
+        replies < usize::from(count.div_ceil(2)) && reads.any(|read| read.may_reply(cx))
     }
 
     /// Reads from those of the partition's first `count` homes that are available and have not been asked

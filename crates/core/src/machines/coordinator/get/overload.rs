@@ -31,15 +31,17 @@ impl Gets {
 impl Get {
     /// Returns whether the get should fail, instead of passing the load of overloaded homes on to fallbacks.
     pub(super) fn must_shed_load(&self, cx: &mut Cx) -> bool {
-        let homes = || self.reads.iter().filter(|read| read.role == Role::Home);
-        let rejecting = || homes().filter(|read| read.reply == Some(Err(ReplicaError::Overloaded)));
-        let rejections = rejecting().count();
+        let rejecting = self
+            .reads
+            .iter()
+            .filter(|read| read.role == Role::Home && read.reply == Some(Err(ReplicaError::Overloaded)));
+        let rejections = rejecting.clone().count();
         if self.tally.is_met() || !are_too_many(rejections, self.tally.needs()) || !cx.has_backlog() {
             return false;
         }
         // A single home may only be starting up. And if the local disk hangs, its backlog is no sign of load.
         let may_use_fallback = if cx.storage_is_stalled() {
-            rejecting().filter(|read| read.node != cx.me()).count() <= 1
+            rejecting.filter(|read| read.node != cx.me()).count() <= 1
         } else {
             rejections == 1 && self.tally.needs().n > 1 && cx.try_spend_retry_budget()
         };

@@ -80,14 +80,14 @@ impl Gets {
     fn wait_for_repair(&mut self, cx: &mut Cx, op: OpId) {
         let has_room = self.running.len() < cx.env.config.requests_max as usize / 8;
         let Some(get) = self.running.get_mut(&op) else { return };
-        let is_distant = |node| {
-            let is_recent = |late_at: &Instant| cx.time().since(*late_at) < 4 * cx.env.config.request_timeout;
-            self.late_at.get(&node).is_some_and(is_recent) && !cx.env.liveness.ignores_pings(node)
-        };
-        let is_expected = |read: &ReplicaRead| {
-            read.may_reply(cx) || (has_room && read.is_pending() && is_distant(read.node))
-        };
-        if cx.time() < get.timing.expires_at && get.reads.iter().any(is_expected) {
+        let expects_reply = get.reads.iter().any(|read| {
+            let late_at = self.late_at.get(&read.node);
+            let is_distant = late_at
+                .is_some_and(|at| cx.time().since(*at) < 4 * cx.env.config.request_timeout)
+                && !cx.env.liveness.ignores_pings(read.node);
+            read.may_reply(cx) || (has_room && read.is_pending() && is_distant)
+        });
+        if cx.time() < get.timing.expires_at && expects_reply {
             get.timing.arm(cx, op);
         } else {
             self.finish(cx, op);

@@ -80,20 +80,27 @@ impl Slots {
     /// Returns the nodes that have not replied, if those that have would give `total` votes when each had its
     /// own slot.
     pub fn nodes_to_do_without(&self, total: u8) -> Option<Vec<NodeId>> {
-        let votes = |node: &NodeId| self.slots.iter().any(|slot| slot.voter == Some(*node));
-        let has_answered = |node: &NodeId| {
-            votes(node) || self.holding_fallbacks.contains(node) || self.full_fallbacks.contains(node)
-        };
-        let is_spare = |(node, home): &&(NodeId, NodeId)| {
-            has_answered(node)
-                && !votes(node)
-                && self.slots.iter().any(|slot| slot.home == *home && slot.voter.is_some())
-        };
         let voters = self.slots.iter().filter(|slot| slot.voter.is_some()).count();
-        let spares = self.nodes_asked.iter().filter(is_spare).count();
+        let spares = self.nodes_asked.iter().filter(|(node, home)| self.is_spare(*node, *home)).count();
         let involved = self.nodes_asked.iter().flat_map(|(node, home)| [*node, *home]);
-        (self.are_settled() && (voters + 1..=voters + spares).contains(&usize::from(total)))
-            .then(|| involved.filter(|node| !has_answered(node)).collect())
+        (self.are_settled() && (voters + 1..=voters + spares).contains(&usize::from(total))).then(|| {
+            involved.filter(|node| !self.is_voter(*node) && !self.has_answered_as_fallback(*node)).collect()
+        })
+    }
+
+    /// Returns whether `node` has answered for `home`, whose vote another node has taken.
+    fn is_spare(&self, node: NodeId, home: NodeId) -> bool {
+        self.has_answered_as_fallback(node)
+            && !self.is_voter(node)
+            && self.slots.iter().any(|slot| slot.home == home && slot.voter.is_some())
+    }
+
+    fn is_voter(&self, node: NodeId) -> bool {
+        self.slots.iter().any(|slot| slot.voter == Some(node))
+    }
+
+    fn has_answered_as_fallback(&self, node: NodeId) -> bool {
+        self.holding_fallbacks.contains(&node) || self.full_fallbacks.contains(&node)
     }
 
     /// Returns the homes that have not voted, and the fallbacks that have not voted for them.
