@@ -134,8 +134,8 @@ pub(crate) struct Oracle {
     pub is_cancelling: bool,
     /// The disks that a fault restored from a snapshot, or on which it destroyed synced updates.
     outdated_disks: BTreeSet<NodeId>,
-    /// The nodes that have been sent an import.
-    importers: BTreeSet<NodeId>,
+    /// The start in which each node was first sent an import, by whether its disk was outdated.
+    first_imports: BTreeMap<(NodeId, bool), u32>,
     /// The writes that each restored disk held when it was restored.
     restored_writes: BTreeMap<NodeIndex, BTreeSet<WriteId>>,
     /// The nodes that were restored, or restarted without a saved cluster state, and so cannot know what they
@@ -347,7 +347,8 @@ impl Oracle {
             Input::GetForWrite(_) | Input::Clock(_) => unreachable!("oracles get the traced form of inputs"),
             Input::Client(request) if self.ledger.owns(&request.key) => {
                 if matches!(request.op, ClientOp::Merge { .. }) {
-                    self.importers.insert(node);
+                    let starts = snapshot.processes[NodeIndex::from_id(node).position()].starts;
+                    self.first_imports.entry((node, self.outdated_disks.contains(&node))).or_insert(starts);
                 }
                 self.findings.one_value.on_use(snapshot, node, &request.key);
             }

@@ -5,7 +5,7 @@
 //! members as peers, it then has the only copy of writes that it has acknowledged. It finds them by their
 //! dots, and sends them to their homes. The other versions may have been deleted and reaped since the disk
 //! was copied, so it sends them only if their bucket has an `n_val` of 1, or
-//! [imported keys](crate::model::membership::boots).
+//! imported versions whose dots it has forgotten.
 //!
 //! A damaged store has a different ID than the one in its dots, and may have forgotten which of its writes
 //! had `w = 1`. It sends every record with a write from its node that is too recent to have been reaped.
@@ -43,6 +43,8 @@ pub(crate) struct Rescue {
     /// The next page of the current part starts after this key.
     after: Option<Key>,
     step: Step,
+    /// The versions that this boot had imported when the pass started.
+    imported: BTreeSet<Dot>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -79,6 +81,7 @@ impl Rescue {
             let partitions = (0..order.cluster.ring.partitions()).map(Partition).map(Part::Partition);
             let hints = cx.env.hint_totals.totals().into_iter().map(|(home, _)| Part::Hints(home));
             self.parts = partitions.chain(hints).collect();
+            self.imported = cx.startup.imported_dots();
             self.after = None;
         }
         let after = self.after.clone();
@@ -126,8 +129,9 @@ impl Rescue {
                 _ if needs_all_versions => siblings,
                 Some(first) if order.imports.may_include(&key, first) => siblings,
                 Some(first) => new_versions(&siblings, |dot| {
-                    dot.actor.store == cx.env.boot.store
-                        && (first..=cx.env.boot.number).contains(&dot.actor.boot)
+                    let is_own = dot.actor.store == cx.env.boot.store
+                        && (first..=cx.env.boot.number).contains(&dot.actor.boot);
+                    is_own || self.imported.contains(dot)
                 }),
                 None => continue,
             };

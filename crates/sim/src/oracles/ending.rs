@@ -89,9 +89,6 @@ impl Oracle {
     pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.outdated_disks.contains(&node) {
             self.node_outages.on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
-            if self.importers.contains(&node) {
-                self.ledger.on_old_data_kept(snapshot, node, &mut self.findings);
-            }
         }
         // Only an operator's `n_val` counts. A stale node may believe that N is still 1.
         let is_single = |key: &Key, _| {
@@ -102,7 +99,18 @@ impl Oracle {
         };
         self.excuse_reaped_writes(snapshot, node, is_single);
         let saved = snapshot.disk(node).cluster.as_ref();
-        if let Some(first) = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..])) {
+        let lone_boots = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..]));
+        // After a restart, a node knows only the buckets of its imports.
+        let starts = snapshot.processes[NodeIndex::from_id(node).position()].starts;
+        let has_imported =
+            |was_outdated| self.first_imports.get(&(node, was_outdated)).is_some_and(|at| *at < starts);
+        if self.outdated_disks.contains(&node)
+            && (has_imported(true) || (lone_boots.is_some() && has_imported(false)))
+        {
+            self.excuse_reaped_writes(snapshot, node, |_, _| true);
+            self.ledger.on_old_data_kept(snapshot, node, &mut self.findings);
+        }
+        if let Some(first) = lone_boots {
             self.excuse_reaped_writes(snapshot, node, |_, actor| {
                 actor.node == node && actor.boot >= first.count
             });

@@ -22,6 +22,7 @@ pub(crate) struct RescueOrder {
     pub first_hinted_boot: Option<u64>,
     /// Whether some bucket has a single home, so that all its records must be rescued.
     pub has_single_homes: bool,
+    /// The imports whose dots this node has forgotten.
     pub imports: Imports,
     /// A damaged store sends the records that its node has written at this time or later.
     pub written_since: Option<WallTime>,
@@ -53,7 +54,7 @@ impl Startup {
             first_boot,
             first_hinted_boot,
             has_single_homes,
-            imports: self.unreplicated.imports,
+            imports: self.unreplicated.earlier_imports,
             written_since,
             receivers: self.serving_members(env, now.monotonic),
             cluster,

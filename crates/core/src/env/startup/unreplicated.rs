@@ -6,6 +6,7 @@
 //! number until its hints are delivered.
 
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 
 use super::Startup;
 use crate::env::cx::Env;
@@ -13,11 +14,19 @@ use crate::model::id::NodeId;
 use crate::model::key::Key;
 use crate::model::membership::Cluster;
 use crate::model::membership::boots::{Imports, RescueNotes, UnreplicatedBoots};
+use crate::model::version::{Dot, Siblings};
+
+/// Enough for the seconds that it usually takes to detect a stale disk.
+const IMPORTED_DOTS_MAX: usize = 1 << 16;
 
 #[derive(Debug, Default)]
 pub(super) struct UnreplicatedWrites {
     pub boots: Option<UnreplicatedBoots>,
-    pub imports: Imports,
+    imports: Imports,
+    /// The versions that this boot has imported last.
+    imported_dots: Vec<Dot>,
+    /// The imports whose dots are not among those.
+    pub earlier_imports: Imports,
     /// Whether the saved cluster state must contain `boots`.
     must_be_saved: bool,
     /// What the saved cluster state contains.
@@ -52,10 +61,12 @@ impl Startup {
     }
 
     /// Records that this node coordinates an import of `key` in `boot`.
-    pub fn record_import(&mut self, boot: u64, key: &Key) {
-        let before = self.unreplicated.to_save();
-        self.unreplicated.imports.record(boot, key);
-        self.unreplicated.save_if_changed(before);
+    pub fn record_import(&mut self, boot: u64, key: &Key, siblings: &Siblings) {
+        self.unreplicated.record_import(boot, key, siblings.versions().iter().map(|version| version.dot));
+    }
+
+    pub fn imported_dots(&self) -> BTreeSet<Dot> {
+        self.unreplicated.imported_dots.iter().copied().collect()
     }
 
     /// Returns whether this store has recorded a put with W = 1.
@@ -105,7 +116,14 @@ impl Startup {
 impl UnreplicatedWrites {
     pub fn new(saved: RescueNotes) -> Self {
         let RescueNotes { boots, imports } = saved;
-        Self { boots, imports, saved, must_be_saved: boots.is_some(), ..Self::default() }
+        Self {
+            boots,
+            imports,
+            earlier_imports: imports,
+            saved,
+            must_be_saved: boots.is_some(),
+            ..Self::default()
+        }
     }
 
     pub fn to_save(&self) -> RescueNotes {
@@ -123,6 +141,17 @@ impl UnreplicatedWrites {
         if !self.unheard.is_empty() {
             boots.were_heard &= self.is_known_to_majority;
             self.must_be_saved = true;
+        }
+        self.save_if_changed(before);
+    }
+
+    fn record_import(&mut self, boot: u64, key: &Key, dots: impl Iterator<Item = Dot>) {
+        let before = self.to_save();
+        self.imports.record(boot, key);
+        self.imported_dots.extend(dots);
+        if self.imported_dots.len() > IMPORTED_DOTS_MAX {
+            self.imported_dots = Vec::new();
+            self.earlier_imports = self.imports;
         }
         self.save_if_changed(before);
     }
@@ -203,5 +232,21 @@ mod tests {
         assert_eq!(writes.to_save().boots, None);
         writes.on_stale_disk();
         assert_eq!(writes.to_save().boots, heard);
+    }
+
+    #[test]
+    fn an_import_is_known_by_its_bucket_once_its_dots_are_forgotten() {
+        use crate::model::id::StoreId;
+        use crate::model::version::Actor;
+
+        let key = Key::new(b"carts", b"alice");
+        let dot =
+            Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 }, counter: 1 };
+        let mut writes = UnreplicatedWrites::default();
+        writes.record_import(4, &key, core::iter::repeat_n(dot, IMPORTED_DOTS_MAX));
+        assert!(writes.awaits_save && !writes.earlier_imports.may_include(&key, 4));
+        assert!(UnreplicatedWrites::new(writes.to_save()).earlier_imports.may_include(&key, 4));
+        writes.record_import(4, &key, core::iter::once(dot));
+        assert!(writes.earlier_imports.may_include(&key, 4));
     }
 }

@@ -7,8 +7,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use crate::model::key::Key;
 use crate::model::membership::Register;
 
-/// The buckets that a store has imported keys into. Imported versions keep their dots, so a rescue cannot tell
-/// them from old ones, and has to send those buckets whole.
+/// The buckets that a store has imported keys into. Imported versions keep their dots, so a rescue that
+/// does not know those cannot tell them from old ones, and has to send the buckets whole.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Imports {
     /// The last boot that has coordinated an import.
