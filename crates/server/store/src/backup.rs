@@ -9,6 +9,9 @@
 //! A backup must not use up the free space that writes need, so it fails, and deletes the partial copy, while
 //! its disk still has more free space than the store requires. It also fails soon after the store closes or
 //! fails, because it keeps the directory locked while it runs.
+//!
+//! A node waits for a running backup before it quarantines its directory, because the engine accesses files
+//! by path.
 
 pub mod catalog;
 pub mod download;

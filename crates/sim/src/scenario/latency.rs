@@ -1,4 +1,6 @@
 //! Latency distributions for networks, disks and clients.
+//!
+//! Variants are selected by key instead of a `kind` field, so that errors can report the exact key and line.
 
 #![allow(missing_docs, reason = "the undocumented fields are self-explanatory")]
 

@@ -7,6 +7,11 @@
 //!
 //! So each store logs its boots in the cluster state. Any boot that the current members do not list ran on
 //! the copy.
+//!
+//! A node that runs alone also reaps alone, so a copy is dated by the fence at the start of its first
+//! unlisted boot. A sole member reaps nothing while its configuration lists a node that it has never heard
+//! from. If it lists only itself and runs on the copy for longer than the retention, the cluster never learns
+//! of the deletes that it has reaped. Its fences are no evidence against other nodes' disks.
 
 use crate::env::cx::Env;
 use crate::io::config::Boot;

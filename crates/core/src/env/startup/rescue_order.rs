@@ -1,4 +1,8 @@
 //! Decides which writes must be rescued.
+//!
+//! A boot that a majority knew may have run on the original disk, and its writes may have been deleted since.
+//! If the fence has risen without it, only its records with hints are sent. But if it acknowledged a write
+//! before a majority knew it, all its writes are sent, unless every member has since accepted its disk.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

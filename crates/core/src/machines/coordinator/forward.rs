@@ -15,6 +15,9 @@
 //! timeout.
 //!
 //! A node on an earlier release applies an offered put immediately.
+//!
+//! A node also declines an offer if it has not yet heard of its own join, or of the put's higher N. If no
+//! other candidate is left, the forwarder sends it the cluster state, and offers the put once more.
 
 mod candidates;
 mod planted_bugs;
