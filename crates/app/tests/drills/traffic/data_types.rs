@@ -40,7 +40,7 @@ impl Step<'_> {
         let mut parts = self.key.content.clone().unwrap_or_default();
         match self.key.bucket_type {
             "counter" => {
-                let amount = self.random.below(1_000) as i64 + 1;
+                let amount = (self.random.below(1_000) as i64 - 300) | 1;
                 let mut counter = self.bucket.counter(name);
                 counter.increment(amount);
                 *parts.entry("count".into()).or_default() += amount;
@@ -77,7 +77,7 @@ impl Step<'_> {
     }
 
     fn edit_map(&mut self, ops: &mut MapOps, parts: &mut Parts) {
-        let number = self.random.below(1_000) as i64 + 1;
+        let number = (self.random.below(1_000) as i64 - 300) | 1;
         let removes = self.random.below(2) == 0;
         match self.random.below(4) {
             0 if removes && parts.remove("count").is_some() => _ = ops.remove(FieldType::Counter, "count"),

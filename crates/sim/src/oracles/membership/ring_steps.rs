@@ -34,6 +34,8 @@ pub struct RingStepOracle {
 struct RingChange {
     ring: Ring,
     began_ns: u64,
+    /// Whether the node that began the change knew of bucket properties, so that a key may have fewer homes.
+    has_props: bool,
     informed_members: BTreeSet<NodeId>,
     /// The old homes' durable records at the time the last of these members learned of the change.
     records: Vec<(NodeId, Key, Siblings)>,
@@ -52,7 +54,13 @@ impl RingStepOracle {
         if ring.phase() == Some(Phase::Copying) {
             let (informed_members, records) = Default::default();
             let new = || {
-                Some(RingChange { ring: ring.clone(), began_ns: snapshot.at_ns, informed_members, records })
+                Some(RingChange {
+                    ring: ring.clone(),
+                    began_ns: snapshot.at_ns,
+                    has_props: snapshot.status(node).is_some_and(|status| !status.cluster().props.is_empty()),
+                    informed_members,
+                    records,
+                })
             };
             // Nobody waits for a non-member, so it may learn of the change after fetching has started.
             let is_awaited = snapshot.status(node).is_some_and(|status| status.cluster().is_active(node))
@@ -79,16 +87,28 @@ impl RingStepOracle {
 }
 
 impl RingChange {
+    /// Returns the nodes that must fetch `key` from `old`.
+    fn new_homes(&self, snapshot: &ClusterSnapshot<'_>, old: NodeId, key: &Key) -> Vec<NodeId> {
+        let n_val = self.has_props.then(|| snapshot.replicas(old, key).min(snapshot.n));
+        let mut all = Vec::new();
+        for n in n_val.into_iter().chain([snapshot.n]) {
+            let (new_homes, old_homes) = self.ring.transfer(self.ring.partition(key.token()), n);
+            if old_homes.contains(&old) {
+                all.extend(new_homes);
+            }
+        }
+        all
+    }
+
     fn note_records(&mut self, snapshot: &ClusterSnapshot<'_>) {
         self.records.clear();
         for old in self.ring.members() {
             let disk = snapshot.disk(*old);
-            let moves = |key: &&Key| {
-                let (new_homes, old_homes) = self.ring.transfer(self.ring.partition(key.token()), snapshot.n);
-                !new_homes.is_empty() && old_homes.contains(old)
-            };
-            self.records
-                .extend(disk.keys().filter(moves).map(|key| (*old, key.clone(), disk.durable(key).clone())));
+            for key in disk.keys() {
+                if !self.new_homes(snapshot, *old, key).is_empty() {
+                    self.records.push((*old, key.clone(), disk.durable(key).clone()));
+                }
+            }
         }
     }
 
@@ -112,8 +132,7 @@ impl RingChange {
                 !Claim { node: *new, key, state, since_ns }.holds(snapshot, losses)
                     && !is_gone(snapshot, *new)
             };
-            let (new_homes, _) = self.ring.transfer(self.ring.partition(key.token()), snapshot.n);
-            if let Some(new) = new_homes.into_iter().find(lacks) {
+            if let Some(new) = self.new_homes(snapshot, *old, key).into_iter().find(lacks) {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).peer(number(new));
                 findings.add_missing(Promise::NewHomesWhole, key, Missing::State(state), facts, || {
                     let writes = join(snapshot.truth.of_siblings(state), "+");
