@@ -7,12 +7,12 @@ _default:
 
 # Check formatting, lints, documentation and licences, in all workspaces.
 check:
-    ci/check.sh
-    ci/check-workspaces.sh
+    ci/lint/check.sh
+    ci/lint/workspaces.sh
 
 # Compare the public API with that of the last release. `just api release` makes it the released one.
 api *action:
-    ci/api.sh {{action}}
+    ci/api/check.sh {{action}}
 
 # Run the tests that need only Rust and a C compiler.
 test:
@@ -45,15 +45,15 @@ dist:
 
 # Build target/playground.html, the simulator in one web page.
 playground:
-    ci/playground.sh
+    ci/site/playground.sh
 
 # Build target/site: the manual, the API docs and the playground.
 site:
-    ci/site.sh
+    ci/site/build.sh
 
 # Run the cart scenario and the swarms with many seeds, and the other scenarios with a few.
 fuzz seeds="0..1000":
-    ci/fuzz.sh {{seeds}}
+    ci/sim/fuzz.sh {{seeds}}
 
 # Run the shipped node under madsim: `just madsim --seeds 0..1000`, `--trace`, `--sabotage NAME` (docs/lab/madsim.md).
 madsim *options:
@@ -105,31 +105,31 @@ ci:
 ci-full $CARGO_INCREMENTAL="0":
     .ci/run
     ci/second-tier.sh libraries
-    ci/check-workspaces.sh
-    ci/docs.sh
+    ci/lint/workspaces.sh
+    ci/docs/commands.sh
     {{optimized}} --test examples -- --ignored
     cargo build --release --locked
-    CARTWHEEL_BINARY=target/release/cartwheel ci/scenarios.sh
-    CARTWHEEL_BINARY=target/release/cartwheel ci/fuzz.sh 500..1500
-    ci/any-language.sh
-    ci/madsim.sh
-    ci/bench.sh
+    CARTWHEEL_BINARY=target/release/cartwheel ci/sim/scenarios.sh
+    CARTWHEEL_BINARY=target/release/cartwheel ci/sim/fuzz.sh 500..1500
+    ci/sim/any-language.sh
+    ci/sim/madsim.sh
+    ci/real/bench.sh
     TEST_TIME_LIMIT=1h CARTWHEEL_ROUNDS=10000 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored reused_keys
     TEST_TIME_LIMIT=1h CARTWHEEL_HISTORIES=1500..200000 {{optimized}} --test records -- short_histories
     CARTWHEEL_HISTORIES=0..8 {{optimized}} --test records -- --ignored
-    ci/pairs.sh 1500..20000
+    ci/sim/pairs.sh 1500..20000
     TEST_TIME_LIMIT=1h CARTWHEEL_DAMAGE_TRIALS=0..100 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored damage_trials
     TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 {{optimized}} --test store -- --include-ignored crash_images a_flipped_bit
     CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --ignored full_disks
     CARTWHEEL_DISK_TRIALS=0..9 ci/test.sh --lib -- --ignored a_full_disk_regains
     {{just_executable()}} drills
-    ci/one-fault.sh
-    ci/slow_links.py target/release/cartwheel
+    ci/real/one-fault.sh
+    ci/real/slow_links.py target/release/cartwheel
     TEST_TIME_LIMIT=1h CARTWHEEL_DEVIATIONS=3 {{optimized}} --test stories -- --include-ignored schedules::
-    ci/playground.sh clippy
-    ci/site.sh
+    ci/site/playground.sh clippy
+    ci/site/build.sh
     CARTWHEEL_BINARY=target/release/cartwheel node --test --test-timeout=1200000 ci/site/site.test.mjs
-    ci/prometheus.sh
+    ci/real/prometheus.sh
     conformance/run.sh
     cargo run --release --locked -- paper all
     ci/scripts.sh ray
@@ -149,11 +149,11 @@ museum:
 
 # Write the new digests of 500 swarm seeds, after a change that changes them.
 digests:
-    cargo run --profile quick -- fuzz --seeds 0..500 --digests > ci/digests.txt
+    cargo run --profile quick -- fuzz --seeds 0..500 --digests > ci/sim/digests.txt
 
 # Write the digests, and also accept how often these seeds use each exemption. First find out why a sum has grown.
 exemptions:
-    sums=$(cargo run --profile quick -- fuzz --seeds 0..500 --digests 2>&1 > ci/digests.txt) && echo "$sums" | grep -E '^(exemption|skipped) ' > ci/exemptions.txt
+    sums=$(cargo run --profile quick -- fuzz --seeds 0..500 --digests 2>&1 > ci/sim/digests.txt) && echo "$sums" | grep -E '^(exemption|skipped) ' > ci/sim/exemptions.txt
 
 # Generate the Rust code of the .proto files again.
 protos:
@@ -161,19 +161,19 @@ protos:
 
 # Draw the figures of the docs again.
 figures:
-    ci/figures.sh
+    ci/docs/figures.sh
 
 # Find changes of the core that no test detects: `just mutants`, `just mutants claim`, `just mutants again`.
 mutants *options:
-    ci/mutants.sh {{options}}
+    ci/sim/mutants.sh {{options}}
 
 # Run scenarios on real nodes, with their full duration. `just real whole OLD_BINARY` upgrades from another build.
 real *options='whole':
-    ci/real-cluster.sh {{options}}
+    ci/real/scenarios.sh {{options}}
 
 # Give five real nodes 30 single faults, and check every answer to both clients. `just one-fault OLD_BINARY` begins with a rolling upgrade.
 one-fault *old_binary:
-    ci/one-fault.sh {{old_binary}}
+    ci/real/one-fault.sh {{old_binary}}
 
 # Fuzz a decoder: hello, peer_frames, link, message, http, pb, cluster or security_file. Needs `cargo install cargo-fuzz`.
 fuzz-bytes target="message" seconds="60":

@@ -63,7 +63,7 @@ train() {
   # Build scripts are instrumented too, and must not add to the profile.
   LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="${RUSTFLAGS-} -Cprofile-generate=$work/raw" cargo build --profile dist --locked
   step "2 of 3: train it on the swarm, and on a cluster under load"
-  # These seeds differ from those in ci/digests.txt, which are used to measure speed. Multiple threads would
+  # These seeds differ from those in ci/sim/digests.txt, which are used to measure speed. Multiple threads would
   # contend for the counters.
   local swarm=("$binary" fuzz --threads 1 --shrink 0s)
   "${swarm[@]}" --seeds 1000..1400 >&2
@@ -76,13 +76,13 @@ train() {
   mv "$work/merged" "$profile"
   rm -r "$work/raw" "$work/nodes"
   step "the playground, for \`explore --export\`"
-  ci/playground.sh >&2
+  ci/site/playground.sh >&2
   export CARTWHEEL_EMBED_PLAYGROUND=$target/playground.html
 }
 
 check() { # check BINARY
   [[ $("$1" --version) == *"(${CARTWHEEL_COMMIT:0:10})" ]] || fail "$1 does not name the commit ${CARTWHEEL_COMMIT:0:10}"
-  "$1" fuzz --seeds 0..500 --digests 2>/dev/null | cmp ci/digests.txt - || fail "$1 gives other digests than ci/digests.txt"
+  "$1" fuzz --seeds 0..500 --digests 2>/dev/null | cmp ci/sim/digests.txt - || fail "$1 gives other digests than ci/sim/digests.txt"
   CARTWHEEL_PLAYGROUND= "$1" explore lesson-hints --export "$target/dist-export.html" >/dev/null || fail "$1 has no playground"
 }
 

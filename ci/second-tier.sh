@@ -19,9 +19,9 @@ export CARTWHEEL_BINARY
 
 if [[ $part == "" || $part == processes ]]; then
   ci/tools.sh
-  ci/real-cluster.sh
+  ci/real/scenarios.sh
   ci/scripts.sh
-  SEEDS=20 ci/any-language.sh node
+  SEEDS=20 ci/sim/any-language.sh node
 fi
 
 if [ "$part" != libraries ]; then

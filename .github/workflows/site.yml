@@ -16,7 +16,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: mamba-org/setup-micromamba@v2
       - run: rustup toolchain install 1.95 --profile minimal --target wasm32-unknown-unknown && rustup default 1.95
-      - run: ci/site.sh
+      - run: ci/site/build.sh
       - uses: actions/upload-pages-artifact@v4
         with:
           path: target/site

@@ -1,4 +1,4 @@
-// Tests the built site and its playground in a browser. Run `ci/site.sh` first. Set SCREENSHOTS=DIR to save a
+// Tests the built site and its playground in a browser. Run `ci/site/build.sh` first. Set SCREENSHOTS=DIR to save a
 // screenshot of each lesson in each layout there.
 
 import assert from "node:assert/strict";
@@ -55,7 +55,7 @@ async function savedBy(page, action) {
 test("the download is small, and the swarm has its committed digests on another word size", () => {
   assert.ok(gzipSync(readFileSync(`${SITE}/playground.html`)).length <= 3_200_000);
   const ask = simulatorIn(`${SITE}/playground.html`);
-  const expected = readFileSync("ci/digests.txt", "utf8").split("\n").slice(0, 200);
+  const expected = readFileSync("ci/sim/digests.txt", "utf8").split("\n").slice(0, 200);
   assert.deepEqual(expected.map((_, seed) => `${seed} ${ask({ name: "swarm", question: { seed } })}`), expected);
 });
 

@@ -1,5 +1,5 @@
 //! Injects one fault at a time into five nodes, while the Rust and Python clients send the traffic of the
-//! drills. Nodes and clients use their default settings. Run by `ci/one-fault.sh`.
+//! drills. Nodes and clients use their default settings. Run by `ci/real/one-fault.sh`.
 
 mod load;
 #[path = "../../../app/tests/drills/traffic.rs"]
@@ -132,7 +132,7 @@ fn wait_until_healed(cluster: &Cluster) {
 }
 
 #[test]
-#[ignore = "it takes minutes, and needs the Python of ci/one-fault.sh"]
+#[ignore = "it takes minutes, and needs the Python of ci/real/one-fault.sh"]
 fn no_single_fault_causes_a_failed_call_or_a_wrong_answer() {
     let faults: usize = env::var("FAULTS").map_or(30, |count| count.parse().expect("FAULTS is a number"));
     let old_binary = env::var_os("OLD_BINARY").filter(|path| !path.is_empty());

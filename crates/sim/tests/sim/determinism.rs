@@ -6,7 +6,7 @@ use cartwheel_sim::internal::{Scenario, swarm};
 /// The expected digests of swarm seeds. Any change to the core's behaviour changes them, intended or not; run
 /// `just digests` to accept an intended one. Different digests on another platform or build profile are a
 /// bug.
-const FROZEN: &str = include_str!("../../../../ci/digests.txt");
+const FROZEN: &str = include_str!("../../../../ci/sim/digests.txt");
 
 fn digest(seed: u64) -> String {
     swarm::scenario(seed).run(seed).trace_digest

@@ -32,7 +32,7 @@ fn under_faults() -> Scenario {
     Scenario::parse("leader-faults.toml", text).unwrap()
 }
 
-/// `ci/fuzz.sh` runs 2,000 seeds.
+/// `ci/sim/fuzz.sh` runs 2,000 seeds.
 #[test]
 #[ignore = "second tier: slow"]
 fn histories_under_random_faults_are_linearizable_and_digests_repeat() {

@@ -60,7 +60,7 @@ fn every_file_holds_what_it_expects() {
     assert!(files.len() >= 2, "too few scenario files: {files:?}");
     for file in files {
         let scenario = load_file(&file);
-        // `ci/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers
+        // `ci/sim/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers
         // run them by hand.
         if !file.parent().is_some_and(|directory| directory.ends_with("large")) {
             let report = scenario.run(42);

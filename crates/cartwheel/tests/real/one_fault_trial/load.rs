@@ -1,4 +1,4 @@
-//! Runs the workers of both clients. Python's are in `ci/one_fault_load.py`.
+//! Runs the workers of both clients. Python's are in `ci/real/one_fault_load.py`.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -63,7 +63,7 @@ impl Load {
         let began = Instant::now();
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
         let python = command(std::env::var_os("PYTHON").expect("PYTHON names a Python with h11 and urllib3"))
-            .arg(root.join("ci/one_fault_load.py"))
+            .arg(root.join("ci/real/one_fault_load.py"))
             .arg(UNIX_EPOCH.elapsed().expect("after 1970").as_secs_f64().to_string())
             .args(cluster.nodes.iter().map(|node| node.http.to_string()))
             .env("PYTHONPATH", root.join("python/src"))

@@ -1,6 +1,6 @@
 //! The fixed order of the generators that share one random stream. Each continues where the previous one
 //! stopped, so adding, removing or reordering a single random choice changes the scenario of every seed.
-//! Tests and `ci/digests.txt` identify scenarios by seed.
+//! Tests and `ci/sim/digests.txt` identify scenarios by seed.
 
 use super::{
     buckets, cluster, faults, listings, machines, network, old_copies, places, plans, resurrections, shapes,

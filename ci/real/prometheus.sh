@@ -3,7 +3,7 @@
 # each dashboard query returns data. Needs prometheus, promtool, jq and curl, and a binary from
 # `cargo build --release`.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 cartwheel=${CARTWHEEL_BINARY:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
 port=${PORT:-28098}
 prometheus=127.0.0.1:$((port + 50))
@@ -14,9 +14,9 @@ for tool in prometheus promtool jq curl "$cartwheel"; do
 done
 
 promtool check config deploy/prometheus/prometheus.yaml
-promtool test rules ci/prometheus/*.test.yaml
+promtool test rules ci/real/prometheus/*.test.yaml
 for alert in $(sed -n 's/.*- alert: //p' deploy/prometheus/alerts.yaml); do
-  grep -q "alertname=\"$alert\"" ci/prometheus/*.test.yaml || fail "$alert has no test"
+  grep -q "alertname=\"$alert\"" ci/real/prometheus/*.test.yaml || fail "$alert has no test"
 done
 
 work=$(mktemp -d)

@@ -1,6 +1,6 @@
 # Tests for `promtool test rules`. Each alert must fire for the node `bad`, but not for `good`, which stays
 # just within the threshold.
-rule_files: [../../deploy/prometheus/alerts.yaml]
+rule_files: [../../../deploy/prometheus/alerts.yaml]
 evaluation_interval: 1m
 tests:
   - interval: 1m

@@ -2,9 +2,9 @@
 # Runs the examples of `cartwheel fuzz -- COMMAND`: each mistake must be found, explained and replayed, and
 # the correct program must pass.
 #
-#   ci/any-language.sh [node] [go] [java] [riak]     all by default; Go and Java are Debian's golang-go and default-jdk-headless
+#   ci/sim/any-language.sh [node] [go] [java] [riak]     all by default; Go and Java are Debian's golang-go and default-jdk-headless
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 cartwheel=$(ci/binary.sh)
 examples=$PWD/examples
 work=$(mktemp -d)

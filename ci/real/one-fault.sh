@@ -4,14 +4,14 @@
 # every key must behave as in a dictionary, and a query must reflect all writes older than 5 s. Prints a
 # timeline of faults and problems, and keeps the nodes' directories if there is a problem. Needs libfaketime.
 #
-#   ci/one-fault.sh [OLD_BINARY]      starts the nodes on OLD_BINARY, and first does a rolling upgrade under load
+#   ci/real/one-fault.sh [OLD_BINARY]      starts the nodes on OLD_BINARY, and first does a rolling upgrade under load
 #
 # FAULTS overrides the number of faults, CARTWHEEL_BINARY the build, and PYTHON the interpreter, which needs
 # h11 and urllib3.
 set -euo pipefail
 OLD_BINARY=${1:-${OLD_BINARY:-}}
 OLD_BINARY=${OLD_BINARY:+$(realpath -e "$OLD_BINARY")}
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 
 CARTWHEEL_BINARY=$(ci/binary.sh)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Regenerates the figures in the docs, using the commands shown on their pages.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 cargo build --release --locked
 cargo run --release --locked -p cartwheel-sim --example handoff_storm

@@ -3,9 +3,9 @@
 # checks that the swarm finds a planted bug, that the digests match the committed ones, and that no exemption
 # is used much more often.
 #
-#   ci/fuzz.sh [SEEDS|short]
+#   ci/sim/fuzz.sh [SEEDS|short]
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 seeds=${1:-0..1000}
 
 cartwheel=$(ci/binary.sh)
@@ -61,7 +61,7 @@ fi
 
 # A run depends only on its seed, so the digests must match the committed ones on every machine, with one
 # thread or two. After a protocol or simulator change that affects them, update them with `just digests`.
-"$cartwheel" fuzz --seeds 0..500 --threads "$threads" --digests 2>"$work/sums" | cmp ci/digests.txt - || { cat "$work/sums"; exit 1; }
+"$cartwheel" fuzz --seeds 0..500 --threads "$threads" --digests 2>"$work/sums" | cmp ci/sim/digests.txt - || { cat "$work/sums"; exit 1; }
 
 # A bug can hide behind an exemption or a skipped case, so no count over these seeds may grow by half unless
 # `just exemptions` has accepted it.
@@ -71,4 +71,4 @@ awk '
   { sums++ }
   2 * $2 >= 3 * accepted[$3] { print "the excuse " $3 " was used " $2 " times instead of " accepted[$3] + 0; grown = 1 }
   END { if (!sums) print "fuzz has printed no sums"; exit grown || !sums }
-' ci/exemptions.txt "$work/sums"
+' ci/sim/exemptions.txt "$work/sums"

@@ -1,5 +1,5 @@
 # Tests the alerts that take days to fire, which would be slow to evaluate every minute.
-rule_files: [../../deploy/prometheus/alerts.yaml]
+rule_files: [../../../deploy/prometheus/alerts.yaml]
 evaluation_interval: 6h
 tests:
   - interval: 6h

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks formatting, lints and licences of the workspaces that share no build with the main one.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 # Nothing here needs optimized code or line tables.
 export CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=false
 

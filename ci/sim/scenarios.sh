@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the README's commands, and checks exit statuses, messages, and that equal seeds give equal digests.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 cartwheel=$(ci/binary.sh)
 cart=sim-scenarios/shopping-cart.toml

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Checks formatting, lints, documentation and licences. `ci/check-workspaces.sh` covers the separate
+# Checks formatting, lints, documentation and licences. `ci/lint/workspaces.sh` covers the separate
 # workspaces.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 cargo fmt --all --check
 cargo clippy --workspace --all-targets --locked -- -D warnings
@@ -22,8 +22,8 @@ if grep -rnE 'include(_str|_bytes)?!\("(\.\./){3}' crates/*/src; then
 fi
 
 # The core must not use clocks, I/O, threads or OS randomness.
-ci/core-is-pure.sh
-ci/shared-build.sh
+ci/lint/core-is-pure.sh
+ci/lint/shared-build.sh
 
 PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin
 command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: ci/tools.sh install"; exit 1; }

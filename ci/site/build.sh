@@ -2,7 +2,7 @@
 # Builds the static site in target/site: the manual, the API docs and the playground. Needs Node, and installs
 # mdBook with micromamba if it is missing.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 site=$target/site
 
@@ -26,7 +26,7 @@ find "$site/api" -name '*.html' -exec sed -i -E \
   -e 's#<script src="[./]*trait\.impl/[^"]*StatefulReadPolicy\.js"[^>]*></script>##' {} +
 echo '<!doctype html><meta http-equiv="refresh" content="0; url=../more.html">' >"$site/api/index.html"
 
-ci/playground.sh
+ci/site/playground.sh
 cp "$target/playground.html" "$site"
 node ci/site/links.mjs "$site"
 echo "the site is in $site"

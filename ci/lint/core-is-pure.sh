@@ -2,7 +2,7 @@
 # Checks that the core and the journal are pure: they are no_std, and use no floats, hash maps, async
 # functions, logging or unsafe code. Then checks the dependencies between the crates.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 for crate in core journal; do
   grep -q '^#!\[no_std\]' crates/$crate/src/lib.rs || { echo "crates/$crate is not no_std"; exit 1; }

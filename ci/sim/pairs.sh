@@ -2,9 +2,9 @@
 # Runs many seeds of the general swarm. They must pass, reach every protocol state, and combine every pair of
 # features that a real node allows.
 #
-#   ci/pairs.sh SEEDS
+#   ci/sim/pairs.sh SEEDS
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 summary=$(mktemp)
 trap 'rm -f "$summary"' EXIT
 

@@ -2,7 +2,7 @@
 # Fails if the tests enable features that make cargo recompile one of the binary's dependencies, and
 # everything that depends on it.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 features() { cargo tree --locked --prefix none --format '{p} [{f}]' "$@" | sed 's/ (\*)$//' | sort -u; }
 # A release must include neither tokio's paused clock nor the Rust application runner, which needs it.

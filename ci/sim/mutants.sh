@@ -2,7 +2,7 @@
 # Mutation testing of the core with cargo-mutants. Each mutant is a small code change that a test should
 # detect.
 #
-#   ci/mutants.sh [protocol|claim|again] [OPTIONS OF cargo-mutants, such as --shard 1/10 or -f 'crates/core/src/machines/replica/*.rs']
+#   ci/sim/mutants.sh [protocol|claim|again] [OPTIONS OF cargo-mutants, such as --shard 1/10 or -f 'crates/core/src/machines/replica/*.rs']
 #
 # `protocol` (the default) tests quorums, siblings, hints, handoff and reaping. `claim` tests the choice of
 # homes for partitions. `again` retries the mutants that the last run missed, for example after you have
@@ -11,7 +11,7 @@
 # The test sets run fastest first, each only on the mutants that all earlier sets missed. All mutants are
 # built in the same copy of the tree, so that builds are incremental.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 command -v cargo-mutants >/dev/null || { echo "cargo install cargo-mutants --locked"; exit 1; }
 what=protocol

@@ -2,7 +2,7 @@
 # Checks that the benchmarks run, not how fast they are. Needs etcd or micromamba, and a binary from
 # `cargo build --release`.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 CARTWHEEL=$(realpath "${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}")
 
 cd bench

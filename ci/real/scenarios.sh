@@ -2,12 +2,12 @@
 # Runs scenarios on real nodes, with the simulator's clients and checker: kill -9, partitions and bad links in
 # network namespaces, full disks, wrong clocks, and a rolling upgrade.
 #
-#   ci/real-cluster.sh [short|whole] [BINARY TO UPGRADE FROM]
+#   ci/real/scenarios.sh [short|whole] [BINARY TO UPGRADE FROM]
 #
 # `short` (the default) takes about three minutes, and `whole` about eleven. Fails without root, iproute2 and
 # libfaketime, because `cartwheel real` itself would just skip the faults that need them.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 unshare --net ip link set lo up || { echo "network namespaces are missing: install iproute2, and run this as root"; exit 1; }
 [ -e /usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 ] || { echo "libfaketime is missing: install faketime"; exit 1; }

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Builds target/playground.html: the explorer page with the simulator as WebAssembly, in one file. Needs Node.
 #
-#   ci/playground.sh [clippy]      `clippy` lints the WebAssembly crate instead
+#   ci/site/playground.sh [clippy]      `clippy` lints the WebAssembly crate instead
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 wasm=wasm32-unknown-unknown
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 

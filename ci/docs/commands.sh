@@ -4,12 +4,12 @@
 # output must contain it. If it starts with `fails`, the exit status must be 1. Blocks marked `shell` are not
 # run: they need a different cluster, and are tested separately.
 #
-#   ci/docs.sh [PAGE...]
+#   ci/docs/commands.sh [PAGE...]
 #
 # `cargo test` must have built the examples.
 set -euo pipefail
 shopt -s globstar
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 CARTWHEEL_BINARY=$(ci/binary.sh)
 export CARTWHEEL_BINARY
