@@ -5,6 +5,7 @@
 #   bench/background.sh [SECONDS_PER_MEASUREMENT]
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source ci/nodes.sh
 seconds=${1:-40}
 
 [ -n "${CARTWHEEL:-}" ] || cargo build --release --locked -p cartwheel
@@ -14,7 +15,7 @@ export CARTWHEEL_NODE=http://127.0.0.1:21098
 sync
 
 dir=$(mktemp -d)
-trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
+trap 'stop_all; rm -rf "$dir"' EXIT
 
 bench() {
   "$cartwheel" bench pb://127.0.0.1:21087,127.0.0.1:21097 --workload a --records 300000 --bucket b --rate 1000 "$@" 2>"$dir/bench.log" ||
@@ -48,7 +49,7 @@ measure_transfer() { # measure_transfer PHASE
 }
 
 start_fourth_node() {
-  "$cartwheel" serve --config "$dir/nodes/n4/node.toml" 2>>"$dir/n4.log" &
+  start_node "$cartwheel" "$dir/n4.log" "$dir/nodes/n4/node.toml"
   fourth=$!
   sleep 3
 }
@@ -58,11 +59,7 @@ commit() { # commit CHANGE
   "$cartwheel" cluster commit >/dev/null
 }
 
-"$cartwheel" dev --data "$dir/nodes" --http-port 21098 >"$dir/dev.log" 2>&1 &
-until grep -qs '^ready' "$dir/dev.log"; do
-  kill -0 $! 2>/dev/null || { cat "$dir/dev.log" >&2; exit 1; }
-  sleep 0.2
-done
+start_cluster "$cartwheel" "$dir/dev.log" --data "$dir/nodes" --http-port 21098
 echo "loading 300,000 records" >&2
 bench --duration 20s --load-time-max 5m >/dev/null
 measure "at rest"
@@ -72,8 +69,7 @@ start_fourth_node
 commit join
 measure_transfer join
 
-kill "$fourth"
-wait "$fourth"
+stop "$fourth"
 rm -r "$dir/nodes/n4/data"
 start_fourth_node
 measure_transfer "lost disk"

@@ -5,6 +5,7 @@
 #   bench/cluster.sh [--etcd] [OPTION...]      `--etcd` also compares with a three-member etcd; other options go to `cartwheel bench`
 set -euo pipefail
 root=$(realpath "$(dirname "$0")/..")
+source "$root/ci/nodes.sh"
 port=${PORT:-21098}
 
 peers=(replicator)
@@ -28,31 +29,11 @@ cartwheel=${CARTWHEEL:-$(build . target cartwheel)}
 replicator=${REPLICATOR:-$(build bench target/madsim cartwheel-replicator)}
 
 dir=$(mktemp -d)
-started=()
-# Nodes write during shutdown, so wait before deleting their directory.
-stop() {
-  kill "${started[@]}" 2>/dev/null || true
-  wait
-  started=()
-  rm -rf "${dir:?}"/*
-}
-trap 'stop; rmdir "$dir"' EXIT
-
-start() { # start NAME COMMAND...
-  "${@:2}" >"$dir/$1.out" 2>&1 &
-  started+=($!)
-}
-
-wait_for() { # wait_for NAME PATTERN
-  until grep -qs "$2" "$dir/$1.out"; do
-    for process in "${started[@]}"; do
-      kill -0 "$process" 2>/dev/null || { tail -n 5 "$dir"/*.out >&2; exit 1; }
-    done
-    sleep 0.2
-  done
-}
+trap 'stop_all; rm -rf "$dir"' EXIT
 
 addresses() { echo "127.0.0.1:$1,127.0.0.1:$(($1 + $2)),127.0.0.1:$(($1 + 2 * $2))"; } # addresses FIRST_PORT STEP
+
+start_nodes() { start_cluster "$cartwheel" "$dir/nodes.out" --data "$dir/nodes" --http-port "$port"; }
 
 compare() { # compare NAME COMMAND...
   for workload in insert read; do
@@ -64,29 +45,34 @@ compare() { # compare NAME COMMAND...
 compare_with_replicator() {
   local first=$((port + 102))
   for member in 0 1 2; do
-    start "replicator-$member" "$replicator" "$member" "$first,$((first + 1)),$((first + 2))" --log "$dir/replicator-$member.log"
+    start "$dir/replicator-$member.out" "$replicator" "$member" "$first,$((first + 1)),$((first + 2))" --log "$dir/replicator-$member.log"
   done
-  wait_for nodes ^ready
+  start_nodes
+  # A replicator does not say when it is ready, but it starts faster than the nodes.
+  [ "$(jobs -pr | wc -l)" = 4 ] || { tail -n 5 "$dir"/*.out >&2; exit 1; }
   compare "the bare replicator" "$cartwheel" bench --compare "$nodes" "pb://$(addresses "$first" 1)"
 }
 
 compare_with_etcd() {
-  local first=$((port + 112)) url=http://127.0.0.1 members=
+  local first=$((port + 112)) url=http://127.0.0.1 members= pids=()
   for member in 0 1 2; do members+=${members:+,}m$member=$url:$((first + 10 + member)); done
   for member in 0 1 2; do
     local clients=$url:$((first + member)) peer=$url:$((first + 10 + member))
-    start "etcd-$member" "$etcd" --name "m$member" --data-dir "$dir/etcd-$member" --initial-cluster "$members" \
+    start "$dir/etcd-$member.out" "$etcd" --name "m$member" --data-dir "$dir/etcd-$member" --initial-cluster "$members" \
       --listen-client-urls "$clients" --advertise-client-urls "$clients" --listen-peer-urls "$peer" --initial-advertise-peer-urls "$peer"
+    pids+=($!)
   done
-  for member in 0 1 2; do wait_for "etcd-$member" 'ready to serve client requests'; done
-  wait_for nodes ^ready
+  for member in 0 1 2; do
+    wait_until "${pids[member]}" "$dir/etcd-$member.out" grep 'ready to serve client requests' "$dir/etcd-$member.out"
+  done
+  start_nodes
   compare "etcd $("$etcd" --version | sed -n 's/^etcd Version: //p')" "$etcd_bench" "$nodes" "$(addresses "$first" 1)"
 }
 
 # Use fresh nodes for each comparison, so that both clusters start empty.
 nodes=pb://$(addresses $((port - 11)) 10)
 for peer in "${peers[@]}"; do
-  start nodes "$cartwheel" dev --data "$dir/nodes" --http-port "$port"
   "compare_with_$peer"
-  stop
+  stop_all
+  rm -rf "${dir:?}"/*
 done

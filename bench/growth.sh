@@ -4,12 +4,13 @@
 # about ten minutes, and needs Linux, `cc`, and 14 GB in TMPDIR. Set CARTWHEEL to use another binary.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source ci/nodes.sh
 
 [ -n "${CARTWHEEL:-}" ] || cargo build --release --locked -p cartwheel
 cartwheel=${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
 export CARTWHEEL_NODE=http://127.0.0.1:21198
 dir=$(mktemp -d)
-trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
+trap 'stop_all; rm -rf "$dir"' EXIT
 requests=20000
 
 cat >"$dir/node.toml" <<'END'
@@ -45,10 +46,10 @@ wait_for_rest() {
 }
 
 restart() { # restart [LIBRARY]
-  [ -z "${node:-}" ] || { kill "$node"; wait "$node"; }
-  LD_PRELOAD=${1:-} TOKIO_WORKER_THREADS=1 "$cartwheel" serve --config "$dir/node.toml" 2>>"$dir/log" &
+  [ -z "${node:-}" ] || stop "$node"
+  LD_PRELOAD=${1:-} TOKIO_WORKER_THREADS=1 start_node "$cartwheel" "$dir/log" "$dir/node.toml"
   node=$!
-  until "$cartwheel" cluster ready >/dev/null 2>&1; do kill -0 "$node"; sleep 0.2; done
+  wait_until "$node" "$dir/log" "$cartwheel" cluster ready
   wait_for_rest
 }
 

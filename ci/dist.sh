@@ -9,6 +9,7 @@
 # around $PORT (23098).
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source ci/nodes.sh
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 target=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
 binary=$target/${CARGO_BUILD_TARGET:+$CARGO_BUILD_TARGET/}dist/cartwheel
@@ -33,12 +34,8 @@ find_profdata() {
 
 load_a_cluster() { # load_a_cluster DIRECTORY
   local cluster pb http options
-  "$binary" dev --data "$1/nodes" --http-port "$port" >"$1/nodes.log" 2>&1 &
+  start_cluster "$binary" "$1/nodes.log" --data "$1/nodes" --http-port "$port" || fail "PORT moves the nodes to other ports"
   cluster=$!
-  until grep -qs ^ready "$1/nodes.log"; do
-    kill -0 "$cluster" 2>/dev/null || fail "the nodes did not start; PORT moves them: $(tail -n 3 "$1/nodes.log")"
-    sleep 0.2
-  done
   pb=pb://127.0.0.1:$((port - 11)),127.0.0.1:$((port - 1)),127.0.0.1:$((port + 9))
   http=http://127.0.0.1:$port,127.0.0.1:$((port + 10)),127.0.0.1:$((port + 20))
   # Fixed operation counts, unlike durations, give the same mix on every machine. There are enough inserts to
@@ -49,8 +46,7 @@ load_a_cluster() { # load_a_cluster DIRECTORY
   "$binary" bench "$pb" --workload read --keys uniform --operations 200000 "${options[@]}"
   "$binary" bench "$http" --workload a --operations 50000 "${options[@]}"
   # A process writes its profile on exit.
-  kill "$cluster"
-  wait "$cluster"
+  stop "$cluster"
 }
 
 train() {
@@ -58,7 +54,7 @@ train() {
   profdata=$(find_profdata)
   rm -rf "$work"
   mkdir "$work"
-  trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
+  trap stop_all EXIT
   step "1 of 3: build a binary that records its profile"
   # Build scripts are instrumented too, and must not add to the profile.
   LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="${RUSTFLAGS-} -Cprofile-generate=$work/raw" cargo build --profile dist --locked

@@ -12,6 +12,7 @@
 # is missing, the other suites still run, and the script then fails.
 set -uo pipefail
 cd "$(dirname "$0")/.."
+source ci/nodes.sh
 only=${1:-}
 
 if [ -n "${CARTWHEEL:-}" ]; then
@@ -22,29 +23,14 @@ else
 fi
 tools=$PWD/target/riak-clients
 work=$(mktemp -d)
-cluster= failed=0
-trap 'stop; [ "$failed" = 0 ] && rm -rf "$work" || echo "logs are kept in $work"' EXIT
+failed=0
+trap 'stop_all; [ "$failed" = 0 ] && rm -rf "$work" || echo "logs are kept in $work"' EXIT
 
 say() { echo; echo "=== $1"; }
 fail() { failed=1; echo "FAILED: $1"; }
 
-start() { # start NAME HTTP-PORT OPTIONS...: starts three nodes
-  local dir=$work/$1 port=$2
-  shift 2
-  "$cartwheel" dev --data "$dir" --http-port "$port" "$@" >"$dir.log" 2>&1 &
-  cluster=$!
-  for _ in $(seq 300); do
-    grep -q "^ready" "$dir.log" && return
-    kill -0 "$cluster" 2>/dev/null || break
-    sleep 0.2
-  done
-  cat "$dir.log"
-  fail "the cluster does not start"
-  exit 1
-}
-stop() {
-  [ -n "$cluster" ] && kill "$cluster" 2>/dev/null && wait "$cluster" 2>/dev/null
-  cluster=
+cluster() { # cluster NAME HTTP-PORT OPTIONS...
+  start_cluster "$cartwheel" "$work/$1.log" --data "$work/$1" --http-port "${@:2}" || { fail "the cluster does not start"; exit 1; }
 }
 
 # --- install the clients
@@ -85,18 +71,18 @@ export RIAK_PB_PORT=$pb RIAK_HTTP_PORT=$http ADMIN="$cartwheel admin --node http
 
 # --- every request that the clients support
 
-start plain $http
+cluster plain $http
 conformance/types.sh >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 python_suite "Python, protocol buffers" suite.py pbc --only "$only"
 python_suite "Python, HTTP" suite.py http --only "$only"
 [ -n "$only" ] || python_suite "migrate.py" migration.py
 node_suite "Node, basho-riak-client" basho.js
 node_suite "Node, no-riak" no-riak.js
-stop
+stop_all
 
 # --- the same requests with users, over TLS
 
-start tls $http --tls
+cluster tls $http --tls
 conformance/types.sh >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 ca=$work/tls/tls/ca.pem
 for command in "add-user ada password=swordfish" "add-source ada 127.0.0.1/32 password" "add-user grace" \
@@ -119,31 +105,31 @@ if [ -n "$python" ]; then
   say "users without permissions"
   (cd conformance/python && "$python" refused.py --ca "$ca" nobody nothing && "$python" refused.py --ca "$ca" ada wrong) || fail "refused.py"
 fi
-stop
+stop_all
 
 # --- the clients' published suites
 
 [ -n "$only" ] && exit "$failed"
 export RIAK_TEST_PB_PORT=$pb RIAK_TEST_HTTP_PORT=$http CARTWHEEL_SET_RIAK_DEFAULTS=true
-start conformance $http
+cluster conformance $http
 conformance/prepare.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 python_suite "the Python client's own suite, protocol buffers" conformance.py pbc
 python_suite "the Python client's own suite, HTTP" conformance.py http
-stop
+stop_all
 
 # This suite connects to 127.0.0.1:8087. Tests of MapReduce, search, TLS without forward secrecy, and the
 # client's connection pool are skipped.
 if [ -n "$node" ]; then
-  start no-riak 8098
+  cluster no-riak 8098
   ADMIN="$cartwheel admin" conformance/prepare.sh no-riak >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
   say "no-riak's own suite"
   (cd "$tools/node/node_modules/no-riak" &&
     NODE_OPTIONS=--no-deprecation ../.bin/mocha --reporter dot test/kv.js test/2i.js test/buckets.js test/other.js test/crdt) ||
     fail "no-riak's own suite"
-  stop
+  stop_all
 fi
 
-start secure $http --tls
+cluster secure $http --tls
 conformance/prepare.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 conformance/prepare.sh security >"$work/security.log" 2>&1 || { cat "$work/security.log"; fail "security"; }
 ca=$work/secure/tls
@@ -153,7 +139,7 @@ export RIAK_TEST_HTTP_PORT=$https RIAK_TEST_SECURITY_CACERT=$ca/ca.pem RIAK_TEST
   RIAK_TEST_SECURITY_KEY=$work/riakuser.key RIAK_TEST_SECURITY_BAD_CERT=$work/other/ca.pem RIAK_TEST_SECURITY_REVOKED=$work/other/ca.pem
 python_suite "the Python client's own suite, protocol buffers, security" conformance.py pbc --security
 python_suite "the Python client's own suite, HTTP, security" conformance.py http --security
-stop
+stop_all
 
 # --- suites that no package registry has
 
@@ -178,7 +164,7 @@ published() { # published HEADING PART
 }
 export TOOLS=$tools TEST_CA=$work/test-ca RIAK_HOST=127.0.0.1 RIAK_PORT=$pb
 
-start riak-test $http --tls
+cluster riak-test $http --tls
 ca=$work/riak-test/tls n1=$work/riak-test/n1
 mkdir -p "$TEST_CA/certs" "$TEST_CA/private"
 {
@@ -198,16 +184,16 @@ for _ in $(seq 100); do
 done
 published ", the client alone" unit
 published ", security" security
-stop
+stop_all
 
-start published $http
+cluster published $http
 conformance/prepare.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 published "" plain
-stop
+stop_all
 
-CARTWHEEL_SET_N=4 start wide $http --nodes 4
+CARTWHEEL_SET_N=4 cluster wide $http --nodes 4
 conformance/prepare.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 published " with N = 4" wide
-stop
+stop_all
 
 exit "$failed"

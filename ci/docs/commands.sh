@@ -10,6 +10,7 @@
 set -euo pipefail
 shopt -s globstar
 cd "$(dirname "$0")/../.."
+source ci/nodes.sh
 
 CARTWHEEL_BINARY=$(ci/binary.sh)
 export CARTWHEEL_BINARY
@@ -46,7 +47,7 @@ s/=ca\.pem/=tls\/ca.pem/
 
 target=$(realpath "${CARGO_TARGET_DIR:-target}")
 work=$(mktemp -d)
-trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
+trap 'stop_all; rm -rf "$work"' EXIT
 mkdir "$work/bin"
 ln -s "$CARTWHEEL_BINARY" "$work/bin/cartwheel"
 export PATH=$work/bin:$PATH
@@ -55,10 +56,7 @@ unset "${!CARTWHEEL_@}"
 cartwheel() {
   if [ "$1" = explore ]; then # It runs until Ctrl-C, and must have printed its address by then.
     timeout --preserve-status --signal INT 120 cartwheel "$@" >explore.log 2>&1 &
-    until grep -qs '^open .*http' explore.log; do
-      kill -0 $! || { cat explore.log; return 1; }
-      sleep 0.1
-    done
+    wait_until $! explore.log grep '^open .*http' explore.log || return
     rm explore.log
     kill -ALRM $! # Makes `timeout` expire.
     wait $!
@@ -70,11 +68,7 @@ cartwheel() {
   fi
   # `dev` runs until the end of the page. If it fails, stop, because later commands could reach someone else's
   # cluster.
-  env cartwheel "$@" >dev.log 2>&1 &
-  until grep -qs ^ready dev.log; do
-    kill -0 $! || { printf '\n%s: cartwheel %s\n%s\n\n' "$page" "$*" "$(<dev.log)" >&3; exit 1; }
-    sleep 0.1
-  done
+  start_cluster "$work/bin/cartwheel" dev.log "${@:2}" 2>&3 || { echo "$page: cartwheel $*" >&3; exit 1; }
 }
 
 cargo() {
@@ -117,14 +111,14 @@ page() { # page FILE: must run in a subshell, which exits at the end of the page
   cp -r examples "$here"
   cd "$here" || exit 1
   exec 3>&1
-  trap 'kill $(jobs -p) 2>/dev/null; wait' EXIT
+  trap stop_all EXIT
 
   if [[ $commands =~ 8098|cartwheel\ (cluster|admin)|--flight && ! $commands =~ (cartwheel|--)\ dev ]]; then
     cartwheel dev --tls --data .
   fi
   if [[ $commands =~ cluster\ join ]]; then # The page describes how to write the configuration of n4 and start it.
     cartwheel dev add --data . >/dev/null
-    env cartwheel serve --config n4/node.toml 2>n4.log &
+    start_node "$work/bin/cartwheel" n4.log n4/node.toml
     for _ in {1..100}; do cartwheel cluster status | grep -q joining && break; sleep 0.1; done
   fi
 

@@ -4,6 +4,7 @@
 # `cargo build --release`.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+source ci/nodes.sh
 cartwheel=${CARTWHEEL_BINARY:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
 port=${PORT:-28098}
 prometheus=127.0.0.1:$((port + 50))
@@ -20,7 +21,7 @@ for alert in $(sed -n 's/.*- alert: //p' deploy/prometheus/alerts.yaml); do
 done
 
 work=$(mktemp -d)
-trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$work"' EXIT
+trap 'stop_all; rm -rf "$work"' EXIT
 
 eventually() { # eventually WHAT COMMAND...
   for _ in {1..240}; do "${@:2}" && return; sleep 0.5; done
@@ -39,11 +40,10 @@ write_and_read() {
   done
 }
 
-"$cartwheel" dev --tls --data "$work/dev" --http-port "$port" >"$work/dev.log" 2>&1 &
-eventually "the nodes start" grep -q ^ready "$work/dev.log"
+start_cluster "$cartwheel" "$work/dev.log" --tls --data "$work/dev" --http-port "$port"
 cp deploy/prometheus/alerts.yaml "$work"
 sed "s/_interval: .*/_interval: 1s/; s/:8098/:$port/; s/:8108/:$((port + 10))/; s/:8118/:$((port + 20))/" deploy/prometheus/prometheus.yaml >"$work/prometheus.yaml"
-prometheus --config.file "$work/prometheus.yaml" --storage.tsdb.path "$work/tsdb" --web.listen-address "$prometheus" 2>"$work/prometheus.log" &
+start "$work/prometheus.log" prometheus --config.file "$work/prometheus.yaml" --storage.tsdb.path "$work/tsdb" --web.listen-address "$prometheus"
 write_and_read before
 eventually "three nodes are scraped" has_data 'sum(cartwheel_serves{job="cartwheel"}) == 3'
 eventually "all clocks are compared" has_data 'count(cartwheel_clock_offset_seconds) == 6'
