@@ -16,7 +16,7 @@ RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 # Each crate must have everything that it needs in its own package.
 cargo package --workspace --no-verify --allow-dirty --no-metadata --quiet
 # A package can only include files from outside its crate through symlinks.
-if grep -rnE 'include(_str|_bytes)?!\("(\.\./){3}' crates/*/src; then
+if grep -rnE 'include(_str|_bytes)?!\("(\.\./){3}' crates/*/src crates/*/*/src; then
   echo "these packages would not compile: add a link to the file to the crate"
   exit 1
 fi

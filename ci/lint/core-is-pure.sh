@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-for crate in core journal; do
+for crate in core server/journal; do
   grep -q '^#!\[no_std\]' crates/$crate/src/lib.rs || { echo "crates/$crate is not no_std"; exit 1; }
   if grep -rnE '\b(std::|f32|f64|HashMap|HashSet|async fn|tracing::|unsafe )' crates/$crate/src; then
     echo "crates/$crate names something that it must not (above)"

@@ -25,7 +25,7 @@ else
   "$cartwheel" fuzz --data-types --seeds "$seeds"
   "$cartwheel" fuzz --large-data-types --seeds "$seeds"
   "$cartwheel" fuzz --corpus "$work/corpus" --seeds "$seeds"
-  for file in sim-scenarios/{.,claims,faults,judges,membership,museum,real,regressions,studies,workloads}/*.toml; do
+  for file in sim-scenarios/{.,claims,studies,workloads,tests/{faults,judges,membership,museum,real,regressions}}/*.toml; do
     if [[ $file == */lost-disk-says-nothing-too-early.toml ]]; then
       # No client manages to write here, so only oracles have anything to check, and `fuzz` fails a campaign
       # that checked no guarantee.

@@ -39,8 +39,8 @@ else
 fi
 core=crates/core/src
 case $what in
-  protocol) chosen=(-f "$core/coordinator/quorum.rs" -f "$core/version/siblings.rs" -f "$core/replica/{hint_delivery,ownership_handoff,reap}.rs") ;;
-  claim) chosen=(-f "$core/ring/claim.rs") ;;
+  protocol) chosen=(-f "$core/io/quorum.rs" -f "$core/model/version/siblings.rs" -f "$core/machines/{hinted_handoff,ownership_handoff,reap}.rs") ;;
+  claim) chosen=(-f "$core/model/ring/claim.rs") ;;
 esac
 options=("$@")
 case " $* " in *" -f "* | *" --file "*) chosen=() ;; esac
@@ -83,7 +83,7 @@ if [ "$what" = claim ]; then
   pass unit cartwheel-core --lib -- -- ring::
 else
   # These tests are slow, and cover other code.
-  slow=(ring::claim membership:: bucket:: anti_entropy::tree coordinator::listings deferred_removes requests_across_restarts)
+  slow=(ring::claim membership:: bucket:: merkle_tree:: coordinator::listings deferred_removes requests_across_restarts)
   pass unit cartwheel-core --lib "$unoptimised" -- -- "${slow[@]/#/--skip=}"
   pass stories cartwheel-core --test=stories "$unoptimised" -- -- --include-ignored --skip=schedules::
 fi

@@ -1,14 +1,14 @@
 // Finds the commands in the manual that run a scenario, and links each to the same run in the playground.
 
-import { readFileSync, readdirSync } from "node:fs";
-import { basename, join } from "node:path";
+import { readdirSync } from "node:fs";
+import { basename } from "node:path";
 import { deflateSync } from "node:zlib";
 
-const BUILT_IN = new Map(
+const BUILT_IN = new Set(
   readdirSync("sim-scenarios", { recursive: true })
     .map(String)
     .filter((path) => path.endsWith(".toml"))
-    .map((path) => [basename(path, ".toml"), readFileSync(join("sim-scenarios", path), "utf8")]),
+    .map((path) => basename(path, ".toml")),
 );
 const FILE = /^cat > (\S+) <<'?EOF'?\n([\s\S]*?)^EOF$/m.source;
 const EDIT = /^sed -i\S* 's\/([^/]*)\/([^/]*)\/' (\S+)$/m.source;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use prost_build::{Config, Module};
 use protox::prost_reflect::prost_types::field_descriptor_proto::Label;
 
-const CRATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates");
+const CRATES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/server");
 /// Pairs of a .proto directory and its output directory.
 const DIRECTORIES: [(&str, &str); 2] =
     [("wire/proto", "wire/src/proto/generated"), ("riak/proto", "riak/src/pb/generated")];
