@@ -24,6 +24,8 @@ fi
 # The core must not use clocks, I/O, threads or OS randomness.
 ci/lint/core-is-pure.sh
 ci/lint/shared-build.sh
+python3 -B ci/lint/test_layers.py
+python3 -B ci/lint/layers.py
 
 PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin
 command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: ci/tools.sh install"; exit 1; }
