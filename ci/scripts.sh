@@ -13,7 +13,7 @@ PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH:$tools/conda/bin
 
 ruff check --no-cache
 ruff format --no-cache --check
-mypy --strict --cache-dir "$tools/mypy" python/src bench/applications.py bench/costs ci/api ci/real/one_fault_load.py ci/real/slow_links.py
+mypy --strict --cache-dir "$tools/mypy" python/src bench/applications.py bench/costs ci/{api,docs,lint,real}
 eslint --config ci/lint/eslint.config.mjs examples/fetch examples/fuzz examples/node/fuzz.mjs ci/lint ci/pages ci/site crates/**/src/**/*.js
 tsc --project ci/lint
 actionlint deploy/campaigns/fuzz.yml .github/workflows/*.yml
