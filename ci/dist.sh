@@ -9,6 +9,7 @@
 # around $PORT (23098).
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source ci/nodes.sh
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 target=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
 binary=$target/${CARGO_BUILD_TARGET:+$CARGO_BUILD_TARGET/}dist/cartwheel
@@ -33,12 +34,8 @@ find_profdata() {
 
 load_a_cluster() { # load_a_cluster DIRECTORY
   local cluster pb http options
-  "$binary" dev --data "$1/nodes" --http-port "$port" >"$1/nodes.log" 2>&1 &
+  start_cluster "$binary" "$1/nodes.log" --data "$1/nodes" --http-port "$port" || fail "PORT moves the nodes to other ports"
   cluster=$!
-  until grep -qs ^ready "$1/nodes.log"; do
-    kill -0 "$cluster" 2>/dev/null || fail "the nodes did not start; PORT moves them: $(tail -n 3 "$1/nodes.log")"
-    sleep 0.2
-  done
   pb=pb://127.0.0.1:$((port - 11)),127.0.0.1:$((port - 1)),127.0.0.1:$((port + 9))
   http=http://127.0.0.1:$port,127.0.0.1:$((port + 10)),127.0.0.1:$((port + 20))
   # Fixed operation counts, unlike durations, give the same mix on every machine. There are enough inserts to
@@ -49,8 +46,7 @@ load_a_cluster() { # load_a_cluster DIRECTORY
   "$binary" bench "$pb" --workload read --keys uniform --operations 200000 "${options[@]}"
   "$binary" bench "$http" --workload a --operations 50000 "${options[@]}"
   # A process writes its profile on exit.
-  kill "$cluster"
-  wait "$cluster"
+  stop "$cluster"
 }
 
 train() {
@@ -58,12 +54,12 @@ train() {
   profdata=$(find_profdata)
   rm -rf "$work"
   mkdir "$work"
-  trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
+  trap stop_all EXIT
   step "1 of 3: build a binary that records its profile"
   # Build scripts are instrumented too, and must not add to the profile.
   LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="${RUSTFLAGS-} -Cprofile-generate=$work/raw" cargo build --profile dist --locked
   step "2 of 3: train it on the swarm, and on a cluster under load"
-  # These seeds differ from those in ci/digests.txt, which are used to measure speed. Multiple threads would
+  # These seeds differ from those in ci/sim/digests.txt, which are used to measure speed. Multiple threads would
   # contend for the counters.
   local swarm=("$binary" fuzz --threads 1 --shrink 0s)
   "${swarm[@]}" --seeds 1000..1400 >&2
@@ -76,13 +72,13 @@ train() {
   mv "$work/merged" "$profile"
   rm -r "$work/raw" "$work/nodes"
   step "the playground, for \`explore --export\`"
-  ci/playground.sh >&2
+  ci/site/playground.sh >&2
   export CARTWHEEL_EMBED_PLAYGROUND=$target/playground.html
 }
 
 check() { # check BINARY
   [[ $("$1" --version) == *"(${CARTWHEEL_COMMIT:0:10})" ]] || fail "$1 does not name the commit ${CARTWHEEL_COMMIT:0:10}"
-  "$1" fuzz --seeds 0..500 --digests 2>/dev/null | cmp ci/digests.txt - || fail "$1 gives other digests than ci/digests.txt"
+  "$1" fuzz --seeds 0..500 --digests 2>/dev/null | cmp ci/sim/digests.txt - || fail "$1 gives other digests than ci/sim/digests.txt"
   CARTWHEEL_PLAYGROUND= "$1" explore lesson-hints --export "$target/dist-export.html" >/dev/null || fail "$1 has no playground"
 }
 

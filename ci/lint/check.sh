@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Checks formatting, lints, documentation and licences. `ci/check-workspaces.sh` covers the separate
+# Checks formatting, lints, documentation and licences. `ci/lint/workspaces.sh` covers the separate
 # workspaces.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 cargo fmt --all --check
 cargo clippy --workspace --all-targets --locked -- -D warnings
@@ -16,14 +16,16 @@ RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 # Each crate must have everything that it needs in its own package.
 cargo package --workspace --no-verify --allow-dirty --no-metadata --quiet
 # A package can only include files from outside its crate through symlinks.
-if grep -rnE 'include(_str|_bytes)?!\("(\.\./){3}' crates/*/src; then
+if grep -rnE 'include(_str|_bytes)?!\("(\.\./){3}' crates/*/src crates/*/*/src; then
   echo "these packages would not compile: add a link to the file to the crate"
   exit 1
 fi
 
 # The core must not use clocks, I/O, threads or OS randomness.
-ci/core-is-pure.sh
-ci/shared-build.sh
+ci/lint/core-is-pure.sh
+ci/lint/shared-build.sh
+python3 -B ci/lint/test_layers.py
+python3 -B ci/lint/layers.py
 
 PATH=$PATH:$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools/conda/bin
 command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: ci/tools.sh install"; exit 1; }

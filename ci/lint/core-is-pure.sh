@@ -2,9 +2,9 @@
 # Checks that the core and the journal are pure: they are no_std, and use no floats, hash maps, async
 # functions, logging or unsafe code. Then checks the dependencies between the crates.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
-for crate in core journal; do
+for crate in core server/journal; do
   grep -q '^#!\[no_std\]' crates/$crate/src/lib.rs || { echo "crates/$crate is not no_std"; exit 1; }
   if grep -rnE '\b(std::|f32|f64|HashMap|HashSet|async fn|tracing::|unsafe )' crates/$crate/src; then
     echo "crates/$crate names something that it must not (above)"
