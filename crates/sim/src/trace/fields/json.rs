@@ -102,3 +102,17 @@ pub(super) fn variant(value: &impl std::fmt::Debug) -> String {
     }
     name
 }
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::id::CallId;
+
+    use super::*;
+
+    /// The released API fixes the names of all errors, statuses and phases, and of the events in
+    /// `cartwheel_core::Event`. Every other event belongs here, so that renaming it cannot change a trace.
+    #[test]
+    fn unreleased_events_keep_their_names() {
+        assert_eq!(variant(&Event::NotApplied { call: CallId(1) }), "not_applied");
+    }
+}
