@@ -163,8 +163,7 @@ impl<'a> Simulator<'a> {
                 let next = self.clients.think(client, 0);
                 self.schedule_client(client, next);
             }
-            (0..self.ledger.keys().count())
-                .for_each(|owner| self.agenda.schedule(0, Event::Ledger { owner }));
+            for owner in 0..self.ledger.keys().count() { self.agenda.schedule(0, Event::Ledger { owner }); }
         }
         let cluster = &self.scenario.cluster;
         if cluster.replica_timeout.ns() / 4 > cluster.reap_after.max(cluster.gossip_interval).ns() {
@@ -197,12 +196,7 @@ impl<'a> Simulator<'a> {
                 break;
             }
             if self.inform(|oracle, snapshot| oracle.inspect(snapshot)) {
-                self.nodes.indexes().for_each(|node| self.nodes.update_ring(self.agenda.now(), node));
-                self.nodes.rings.forget(at, self.scenario.cluster.request_timeout.ns());
-                self.meter.features.end_moment(at, &self.nodes);
-                let (checkpoints, mut evidence) = self.evidence();
-                checkpoints.forget_old_writes(&mut evidence);
-                self.audience.emit_recording(at);
+                self.after_inspection(at);
             }
             let event = self.agenda.pop().expect("an event is due");
             if let Event::AllFaultsEnd = event {
@@ -214,7 +208,17 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    // Inlined to avoid another copy of the event.
+    /// Does the periodic bookkeeping, which keeps the memory of a long run bounded.
+fn after_inspection(&mut self, now_ns: u64) {
+for node in self.nodes.indexes() { self.nodes.update_ring(now_ns, node); }
+self.nodes.rings.forget(now_ns, self.scenario.cluster.request_timeout.ns());
+self.meter.features.end_moment(now_ns, &self.nodes);
+let (checkpoints, mut evidence) = self.evidence();
+checkpoints.forget_old_writes(&mut evidence);
+self.audience.emit_recording(now_ns);
+}
+
+// Inlined to avoid another copy of the event.
     #[inline(always)]
     fn execute(&mut self, event: Event) {
         if let Some(until) = self.nodes.paused_until(self.agenda.now(), &event) {

@@ -99,10 +99,7 @@ impl Simulator<'_> {
             call.has_reached_node = true;
         }
         self.note_demand(node, &request);
-        self.nodes[node]
-            .status()
-            .into_iter()
-            .for_each(|status| self.meter.features.on_request(status, &request));
+        if let Some(status) = self.nodes[node].status() { self.meter.features.on_request(status, &request); }
         self.nodes[node].client_requests += u64::from(self.clients.is_measuring(self.agenda.now()));
         let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
         if is_ledger_get || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {

@@ -46,7 +46,7 @@ impl Simulator<'_> {
         let seed = self.nodes.streams.seed(Component::Boot { node: node.index(), at_ns: self.agenda.now() });
         let process = &mut self.nodes[node];
         let boot = process.disk.next_boot(seed);
-        self.oracle.in_doubt.extend((process.starts > 0 && boot.cluster.is_none()).then(|| node.id()));
+        if process.starts > 0 && boot.cluster.is_none() { self.oracle.in_doubt.insert(node.id()); }
         process.reset_for_start(self.agenda.now());
         let start =
             NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };

@@ -18,7 +18,7 @@ use cartwheel_core::{ClientOp, ClientRequest, Quorum, ReadOptions};
 
 use self::final_reads::FinalReads;
 use self::pace::Pace;
-use self::pending_work::{EXPIRING, STORAGE_REQUESTS, work_in_cluster};
+use self::pending_work::{Work, WorkKind, work_in_cluster};
 use super::Simulator;
 use crate::report::Report;
 use crate::run::verdict::promises;
@@ -108,7 +108,7 @@ impl Simulator<'_> {
         {
             // Homes that disagree would keep their reapers busy forever.
             self.read_keys(CHECKS_PER_PASS);
-        } else if self.pending_work().all(|work| work.ends_with(STORAGE_REQUESTS)) {
+        } else if self.pending_work().all(|work| work.kind == WorkKind::Storage) {
             interval += CHECK_SHIFT;
         }
         if !self.rest.is_over {
@@ -126,18 +126,16 @@ impl Simulator<'_> {
         self.clients.keys().iter().chain(ledger).all(|key| self.nodes.homes_agree_on(&ring, key))
     }
 
-    /// Returns a short description of each piece of work that must finish before the cluster can converge.
-    fn pending_work(&self) -> impl Iterator<Item = String> {
-        let users = [
-            (
-                "clients are waiting",
-                self.clients.is_quiet() && self.ledger.is_quiet() && !self.is_application_busy(),
-            ),
-            ("operators are waiting", self.operator.is_idle()),
-        ];
-        let waiting = users.into_iter().filter(|(_, is_idle)| !is_idle).map(|(what, _)| what.to_owned());
-        let is_awaited = |work: &String| self.host.is_none() || !work.ends_with(EXPIRING);
-        waiting.chain(work_in_cluster(self.scenario, &self.agenda, &self.nodes).filter(is_awaited))
+    /// Returns the work that must finish before the cluster can converge.
+fn pending_work(&self) -> impl Iterator<Item = Work> {
+let mut waiting = Vec::new();
+if !self.clients.is_quiet() || !self.ledger.is_quiet() || self.is_application_busy() {
+waiting.push(Work::other("clients are waiting"));
+}
+if !self.operator.is_idle() { waiting.push(Work::other("operators are waiting")); }
+let in_cluster = work_in_cluster(self.scenario, &self.agenda, &self.nodes)
+.filter(|work| self.host.is_none() || work.kind != WorkKind::Expiry);
+waiting.into_iter().chain(in_cluster)
     }
 
     /// Notifies the oracles the first time that no work is pending.
@@ -271,8 +269,8 @@ impl Simulator<'_> {
         judgement.add(&earlier);
         judgement.violations.extend(violations);
         let findings = &self.oracle.findings;
-        findings.exemptions.iter().for_each(|(exemption, uses)| judgement.exempt(*exemption, *uses));
-        findings.skipped.iter().for_each(|(reason, cases)| judgement.skip(*reason, *cases));
+        for (exemption, uses) in &findings.exemptions { judgement.exempt(*exemption, *uses); }
+for (reason, cases) in &findings.skipped { judgement.skip(*reason, *cases); }
         let counts = self.meter.take_counts();
         let mut report = Report {
             judgement,
@@ -307,19 +305,20 @@ impl Simulator<'_> {
     }
 
     fn unfinished(&self) -> Vec<String> {
-        let unread = self.rest.final_reads.missing();
-        let unread = (unread > 0).then(|| format!("{} cannot be read", counted(unread, "key")));
-        let mut work: Vec<String> =
-            if self.rest.is_over { Vec::new() } else { self.pending_work().collect() };
+        let mut work = Vec::new();
+if !self.rest.is_over { work.extend(self.pending_work().map(|work| work.description)); }
         if work.is_empty() && !self.rest.is_over && self.homes_agree() {
             work.push("no check found the cluster idle, with all its listings done".into());
         }
         let ring = self.nodes.latest_ring();
-        let diverged = self
-            .ledger
-            .keys()
-            .filter(|key| self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key));
-        work.extend(diverged.map(|key| format!("the homes of {key} differ")).chain(unread));
+        for key in self.ledger.keys() {
+if self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key) {
+work.push(format!("the homes of {key} differ"));
+}
+}
+if let unread @ 1.. = self.rest.final_reads.missing() {
+work.push(format!("{} cannot be read", counted(unread, "key")));
+}
         work.extend(self.clients.file_error().map(str::to_owned));
         work
     }

@@ -10,6 +10,7 @@ use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::{Key, Status};
 
+use self::WorkKind::{Expiry, Other, Storage};
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{counted, seconds};
@@ -17,18 +18,29 @@ use crate::world::agenda::{Agenda, Event};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;
 
-pub const STORAGE_REQUESTS: &str = "for its store";
-pub const EXPIRING: &str = "values that will expire, or retained tombstones";
+pub struct Work { pub kind: WorkKind, pub description: String }
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum WorkKind {
+/// A node's requests to its store.
+Storage,
+/// Values that will expire, or retained tombstones.
+Expiry,
+Other,
+}
+
+impl Work {
+pub fn other(description: impl Into<String>) -> Self { Self { kind: WorkKind::Other, description: description.into() } }
+}
 
 /// Describes the pending work lazily, because most callers only ask whether there is any.
-pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
-    let existing = nodes.indexed().filter(|(process, _)| process.exists);
+pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = Work> { let existing = nodes.indexed().filter(|(process, _)| process.exists);
     let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, agenda, nodes, process, node));
     // This check comes last, because it is the slowest.
     let disagree = iter::once_with(|| nodes.cluster_states_agree())
         .filter(|agree| !agree)
         .map(|_| "nodes disagree on the cluster's state".to_owned());
-    of_nodes.chain(changes_in_flight(agenda, nodes)).chain(disagree)
+    of_nodes.chain(changes_in_flight(agenda, nodes).chain(disagree).map(Work::other))
 }
 
 /// Describes the in-flight messages that can still change data or membership. Their senders may have long
@@ -100,8 +112,8 @@ fn work_of(
     nodes: &Nodes,
     process: &Process,
     node: NodeIndex,
-) -> impl Iterator<Item = String> + use<> {
-    let work = process.status().map(|status| {
+) -> Vec<Work> {
+let Some(status) = process.status() else { return vec![Work::other(format!("{node} is down"))] };
         let cluster = &scenario.cluster;
         // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
         // copy of its disk.
@@ -109,45 +121,38 @@ fn work_of(
         // A tombstone may have to wait several times.
         let is_brief = |retention| retention <= scenario.settle.duration() / 8;
         let awaits_retained = reaps && process.config.tombstone_retention.is_some_and(is_brief);
-        let will_expire = || {
-            let has_sweeper = process.config.expiry_interval.is_some() && !process.is_gone();
-            let due = || {
-                let end = wall_time_near_deadline(scenario, agenda, nodes, process);
-                let retention = process.config.tombstone_retention.unwrap_or_default();
-                let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
-                process.disk.scan_expired(end, stamped_by, u32::MAX).records
-            };
-            let is_reaper = |key: &Key| status.cluster().ring.is_home(node.id(), key.token(), 1);
-            has_sweeper
-                && due().iter().any(|(key, state)| state.is_found() || (awaits_retained && is_reaper(key)))
-        };
-        let hints_counted = status.hints().iter().map(|(_, total)| total.keys as usize).sum();
-        let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
-        let counts = [
-            (process.disk.hints(), "hint", ""),
-            // This total must also be zero: a node cannot leave the cluster while it counts any hints.
-            (hints_counted, "hint", "by its own count"),
-            (status.requests_running(), "request", ""),
-            (status.storage_in_flight(), "request", STORAGE_REQUESTS),
-            (status.fetches(), "exchange", "to fetch missing data"),
-            (status.handoff_open(), "partition", "to hand off"),
-            (status.rebuilding(), "record", "to rebuild"),
-            (if reaps { process.disk.tombstones.len() } else { 0 }, "tombstone", ""),
-            (misjudged_members(nodes, &status), "live member", "that it suspects or considers down"),
-        ];
-        let states = [
-            (will_expire(), EXPIRING),
-            (!status.membership_idle(), "pending membership updates"),
-            (is_leaving, "not left yet"),
-        ];
-        (counts, states)
-    });
-    let down = work.is_none().then(|| format!("{node} is down"));
-    let work = work.into_iter().flat_map(move |(counts, states)| {
-        let counts = counts.into_iter().filter(|(count, ..)| *count > 0);
-        let counts = counts.map(|(count, noun, rest)| format!("{} {rest}", counted(count, noun)));
-        let states = states.into_iter().filter(|(holds, _)| *holds).map(|(_, what)| what.to_owned());
-        counts.chain(states).map(move |what| format!("{node} has {}", what.trim_end()))
-    });
-    down.into_iter().chain(work)
+        let will_expire = process.config.expiry_interval.is_some() && !process.is_gone() && {
+let end = wall_time_near_deadline(scenario, agenda, nodes, process);
+let retention = process.config.tombstone_retention.unwrap_or_default();
+let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
+process.disk.scan_expired(end, stamped_by, u32::MAX).records.iter().any(|(key, state)| {
+state.is_found() || (awaits_retained && status.cluster().ring.is_home(node.id(), key.token(), 1))
+})
+};
+let hints_counted = status.hints().iter().map(|(_, total)| total.keys as usize).sum();
+let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
+
+let mut work = Vec::new();
+for (kind, count, noun, rest) in [
+(Other, process.disk.hints(), "hint", ""),
+// This total must also be zero: a node cannot leave the cluster while it counts any hints.
+(Other, hints_counted, "hint", " by its own count"),
+(Other, status.requests_running(), "request", ""),
+(Storage, status.storage_in_flight(), "request", " for its store"),
+(Other, status.fetches(), "exchange", " to fetch missing data"),
+(Other, status.handoff_open(), "partition", " to hand off"),
+(Other, status.rebuilding(), "record", " to rebuild"),
+(Other, if reaps { process.disk.tombstones.len() } else { 0 }, "tombstone", ""),
+(Other, misjudged_members(nodes, &status), "live member", " that it suspects or considers down"),
+] {
+if count > 0 { work.push(Work { kind, description: format!("{node} has {}{rest}", counted(count, noun)) }); }
+}
+for (kind, holds, what) in [
+(Expiry, will_expire, "values that will expire, or retained tombstones"),
+(Other, !status.membership_idle(), "pending membership updates"),
+(Other, is_leaving, "not left yet"),
+] {
+if holds { work.push(Work { kind, description: format!("{node} has {what}") }); }
+}
+work
 }
