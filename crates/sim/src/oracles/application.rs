@@ -10,6 +10,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
 use cartwheel_core::{Answer, Key};
 
+use super::updates::coordinator_time;
 use super::Oracle;
 use super::versions::change_log::ChangeLog;
 use crate::scenario::promise::Promise;
@@ -32,8 +33,7 @@ impl Oracle {
     ) {
         match &write.value {
             WriteContent::Changed(_) if self.data_types.is_of_application || self.ledger.is_shared(key) => {
-                // An update's context carries its coordinator's time minus one microsecond.
-                let now = WallTime(write.context.0.latest().0 + 1);
+                let now = coordinator_time(write);
                 self.expiry.on_change(key, before, now, &mut self.findings);
                 let log = self.change_logs.entry(key.clone()).or_default();
                 log.note_expired(&before.expired(now));

@@ -1,5 +1,6 @@
 //! Dispatches disk updates to the oracles.
 
+use cartwheel_core::internal::context_time;
 use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
@@ -393,8 +394,7 @@ impl Oracle {
                 self.data_types.on_dot_issued(request, write, before, version);
                 self.expiry.on_changed(snapshot, node.id(), key, before, version, &mut self.findings);
                 if let Some(lineage) = &mut self.data_types.lineage {
-                    // An update's context carries its coordinator's time minus one microsecond.
-                    lineage.on_version(before, version, WallTime(write.context.0.latest().0 + 1));
+                    lineage.on_version(before, version, coordinator_time(write));
                 }
                 version.clone()
             }
@@ -423,4 +423,10 @@ fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
         }
         _ => Vec::new(),
     }
+}
+
+/// Returns the time at which the coordinator applied a data type update. If nodes do not compare clocks, the
+/// update has no such time, and the result precedes every expiry.
+pub(super) fn coordinator_time(write: &Write) -> WallTime {
+context_time(&write.context).unwrap_or(WallTime(1))
 }

@@ -24,7 +24,8 @@ fn encode(context: &Context, time: WallTime) -> Context {
     Context(context.0.clone().with_latest(WallTime(time.0.saturating_sub(1))))
 }
 
-fn decode(context: &Context) -> Option<WallTime> {
+/// Returns the time that is encoded in `context`, if any.
+pub fn decode(context: &Context) -> Option<WallTime> {
     let WallTime(latest) = context.0.latest();
     (latest > 0).then(|| WallTime(latest.saturating_add(1)))
 }
