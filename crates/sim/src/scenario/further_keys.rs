@@ -1,7 +1,9 @@
 //! The keys that were added to sections after their types were released.
 
+use std::sync::LazyLock;
+
 use cartwheel_core::internal::{Limits, ReapLimits};
-use serde::{Deserialize, Serialize};
+use serde::{de, Deserialize, Serialize};
 
 use super::{
     FurtherNetworkKeys, LeaderReads, PlantedBug, Probability, RateChange, Replication, RequestFile, Routing,
@@ -175,51 +177,46 @@ impl FurtherClusterKeys {
     }
 }
 
-impl FurtherKeys {
-    /// Every additional key, with its section. The parser rejects a key that is missing here.
-    pub(super) const PATHS: &[(&str, &str)] = &[
-        ("cluster", "fallbacks_fill_reads"),
-        ("cluster", "storage_wait_max"),
-        ("cluster", "tombstone_retention"),
-        ("cluster", "reap_batch_max"),
-        ("cluster", "reap_candidates_max"),
-        ("cluster", "reap_waiting_drops_max"),
-        ("cluster", "founding_wait"),
-        ("cluster", "careful_operators"),
-        ("cluster", "reuses_names"),
-        ("cluster", "replication"),
-        ("cluster", "election_timeout"),
-        ("cluster", "leader_reads"),
-        ("cluster", "counter_names_max"),
-        ("cluster", "retries_remembered_max"),
-        ("cluster", "deferred_removes_max"),
-        ("cluster", "puts_remembered_max"),
-        ("cluster", "read_repair_chance"),
-        ("cluster", "shuffle_homes"),
-        ("cluster", "defaults"),
-        ("workload", "conditional_every"),
-        ("workload", "ledger_every"),
-        ("workload", "ledger_writers"),
-        ("workload", "routing"),
-        ("workload", "backoff"),
-        ("workload", "backoff_max"),
-        ("workload", "value_bytes"),
-        ("workload", "value_bytes_sigma"),
-        ("workload", "rate_changes"),
-        ("workload", "file"),
-        ("workload", "warmup"),
-        ("workload", "avoided_nodes"),
-        ("workload", "request_ids"),
-        ("clock", "client_offset_max"),
-        ("clock", "client_jump_every"),
-        ("disk", "slow"),
-        ("expect", "nonlinearizable_keys_max"),
-        ("network", "ordered"),
-        ("network", "connections"),
-        ("network", "connection_version"),
-        ("network", "reset"),
-        ("network", "peer_queue_max"),
-        ("network", "peer_queue_bytes_max"),
-        ("network", "small_message_bytes_max"),
-    ];
+/// Every additional key with its section, in the order in which errors list them.
+pub(super) static FURTHER_PATHS: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
+let mut paths = Vec::new();
+for (section, keys) in [
+("cluster", field_names::<FurtherClusterKeys>()),
+("workload", field_names::<FurtherWorkloadKeys>()),
+("clock", field_names::<FurtherClockKeys>()),
+("disk", field_names::<FurtherDiskKeys>()),
+("expect", field_names::<FurtherExpectKeys>()),
+("network", field_names::<FurtherNetworkKeys>()),
+] { paths.extend(keys.iter().map(|key| (section, *key))); }
+// Errors list `ordered` first and `defaults` last.
+paths.sort_by_key(|&(_, key)| (key != "ordered", key == "defaults"));
+paths
+});
+
+/// Returns the names of the fields that serde reads for the struct `T`.
+fn field_names<T: de::DeserializeOwned>() -> &'static [&'static str] {
+let mut names = FieldNames(&[]);
+_ = T::deserialize(&mut names);
+names.0
+}
+
+/// A deserializer that notes which fields it is asked for, and then fails.
+struct FieldNames(&'static [&'static str]);
+
+impl<'de> de::Deserializer<'de> for &mut FieldNames {
+type Error = de::value::Error;
+
+fn deserialize_struct<V: de::Visitor<'de>>(self, _: &'static str, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Self::Error> {
+self.0 = fields;
+self.deserialize_any(visitor)
+}
+
+fn deserialize_any<V: de::Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
+Err(de::Error::custom("there is no data"))
+}
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct
+        newtype_struct seq tuple tuple_struct map enum identifier ignored_any
+    }
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use cartwheel_toml::{Mistake, find_line};
 
+use super::further_keys::FURTHER_PATHS;
 use super::{FurtherKeys, shorthand, suggestions};
 use crate::scenario::file::Scenario;
 use crate::scenario::origin::Origin;
@@ -104,7 +105,7 @@ impl Scenario {
 fn deserialize(mut document: toml::de::DeTable<'_>) -> Result<(Scenario, FurtherKeys), (String, String)> {
     shorthand::expand(&mut document)?;
     loop {
-        let error = match cartwheel_toml::split(document.clone(), FurtherKeys::PATHS) {
+        let error = match cartwheel_toml::split(document.clone(), &FURTHER_PATHS) {
             Ok(parts) => return Ok(parts),
             Err(error) => error,
         };

@@ -4,6 +4,7 @@ use cartwheel_toml::{Problem, ValueError, value_at};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::further_keys::FURTHER_PATHS;
 use super::faults::Fault;
 use super::file::Scenario;
 use super::{FurtherKeys, Span};
@@ -109,7 +110,7 @@ fn expand_values(key: &str, value: &mut DeValue<'_>) {
 
 /// Moves each key to `[workload]` or to the section of its kind, whichever has it, and adds a pace.
 fn expand_workload(workload: &mut DeTable<'_>) -> Result<(), (String, String)> {
-    let is_shared = |key: &str| FurtherKeys::PATHS.contains(&("workload", key));
+    let is_shared = |key: &str| FURTHER_PATHS.contains(&("workload", key));
     let named = workload.get("kind").and_then(|kind| kind.get_ref().as_str().map(str::to_owned));
     if let Some(kind) = named {
         workload.remove("kind");

@@ -2,6 +2,7 @@
 
 use cartwheel_toml::{Problem, ValueError};
 
+use super::further_keys::FURTHER_PATHS;
 use super::FurtherKeys;
 use super::file::Scenario;
 use super::shorthand::WORKLOADS;
@@ -53,7 +54,7 @@ fn keys_of(section: &str) -> Vec<&'static str> {
 }
 
 fn further_keys_of(section: &str) -> Vec<&'static str> {
-    FurtherKeys::PATHS.iter().filter(|path| path.0 == section).map(|path| path.1).collect()
+    FURTHER_PATHS.iter().filter(|path| path.0 == section).map(|path| path.1).collect()
 }
 
 /// Returns the sections that have `key`, with `cluster` first. The top level has an empty name.
