@@ -40,7 +40,8 @@ pub use self::connections::FurtherNetworkKeys;
 pub use self::counter::released::Counter;
 pub use self::promise::released::Promise;
 #[doc(hidden)]
-pub use crate::compat::faults::{DiskDamage, Fault, FaultKind, NemesisSpec, Stall, Trigger};
+pub use crate::compat::faults::{Fault, FaultKind, NemesisSpec};
+pub use self::faults::released::{DiskDamage, Stall, Trigger};
 #[doc(hidden)]
 pub use crate::compat::former_names::Deed;
 #[doc(hidden)]

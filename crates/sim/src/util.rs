@@ -4,20 +4,22 @@ pub(crate) mod lookup;
 pub(crate) mod node_index;
 pub mod words;
 
-/// Defines an enum, and in the module `released` its frozen copy, which lacks the variants under `added`.
+/// Defines enums, and in the module `released` their frozen copies, which lack the variants under `added`.
 macro_rules! growing_enum {
-    ($(#[$attribute:meta])* pub enum $name:ident { $($released:tt)* } added { $($added:tt)* }) => {
-        $(#[$attribute])*
-        #[allow(missing_docs, reason = "the added variants are internal")]
-        pub enum $name { $($released)* $($added)* }
+    ($($(#[$attribute:meta])* pub enum $name:ident { $($released:tt)* } $(added { $($added:tt)* })?)+) => {
+        $(
+            $(#[$attribute])*
+            #[allow(missing_docs, reason = "the added variants are internal")]
+            pub enum $name { $($released)* $($($added)*)? }
+        )+
 
         pub(crate) mod released {
             use super::*;
 
-            cartwheel_core::internal::frozen_enum! {
+            $(cartwheel_core::internal::frozen_enum! {
                 $(#[$attribute])*
                 pub enum $name for super::$name { $($released)* }
-            }
+            })+
         }
     };
 }

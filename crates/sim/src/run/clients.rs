@@ -43,9 +43,7 @@ impl Simulator<'_> {
         let call = self.calls.next_id();
         let node = NodeIndex::from_position(ask.node);
         let seed = self.agenda.seed(EventPlace::Request { node }, Subject::key(&ask.key));
-        let [distance, _] = self.network.sites.round_trip(client, ask.node);
-        let arrives_ns = self.agenda.now()
-            + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
+        let arrives_ns = self.agenda.now() + self.network.request_latency_ns(client, node, &mut seed.draws());
         // An application's client has its own timeouts.
         let from_ns =
             if self.host.is_some() { arrives_ns.max(self.scenario.duration.ns()) } else { arrives_ns };
@@ -124,10 +122,8 @@ impl Simulator<'_> {
         if let [_, true] = self.network.cuts_off(client, node) {
             return self.lose_client_message(call, expires_ns);
         }
-        let [_, distance] = self.network.sites.round_trip(client, node.position());
-        let at = self.agenda.now()
-            + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
-        self.agenda.schedule_at(at, Event::Response { call, result });
+        let latency_ns = self.network.response_latency_ns(client, node, &mut seed.draws());
+self.agenda.schedule(latency_ns, Event::Response { call, result });
     }
 
     pub fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {

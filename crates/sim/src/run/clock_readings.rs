@@ -30,7 +30,7 @@ impl Simulator<'_> {
 
     pub fn on_clock_event(&mut self, node: NodeIndex, start: u32, event: ClockEvent) {
         let process = &mut self.nodes[node];
-        if process.starts != start || process.node.is_none() {
+        if !process.runs_since(start) {
             return;
         }
         match event {

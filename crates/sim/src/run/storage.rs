@@ -63,7 +63,7 @@ impl Simulator<'_> {
 
     pub fn on_storage(&mut self, node: NodeIndex, start: u32, request: StorageRequest) {
         let process = &mut self.nodes[node];
-        if process.starts != start || process.node.is_none() {
+        if !process.runs_since(start) {
             return;
         }
         let StorageRequest { ticket, op } = request;
@@ -197,7 +197,7 @@ impl Simulator<'_> {
 
     pub fn on_synced(&mut self, node: NodeIndex, start: u32) {
         let process = &self.nodes[node];
-        if process.starts != start || process.node.is_none() {
+        if !process.runs_since(start) {
             return;
         }
         let errors = (process.disk_errors.syncs, Counter::SyncErrors);

@@ -267,7 +267,7 @@ impl Clients {
             may_be_done: false,
             is_acked: false,
         };
-        self.app.by_sent_id.get_or_insert_with(sent.request, Vec::new).push(self.app.writes.len());
+        self.app.by_sent_id.get_or_default(sent.request).push(self.app.writes.len());
         self.app.writes.push(write);
         self.app.writes.len() - 1
     }
@@ -308,7 +308,6 @@ impl Clients {
             check::Write { id, client, change, seen: seen.iter().copied().collect(), attempts: Vec::new() };
         self.log.histories[key].writes.push(entry);
         let key = self.keyspace.name(key).to_owned();
-        let outcome = Outcome::Unknown;
         Operation {
             id,
             client,
@@ -316,7 +315,7 @@ impl Clients {
             seen,
             deletes,
             what: what.into(),
-            outcome,
+            outcome: Outcome::Unknown,
             ended_ns: u64::MAX,
             acked_by: Vec::new(),
         }

@@ -38,7 +38,7 @@ impl Gaps {
         let Some((key, sent_ns)) = self.of_client.remove(&client) else { return };
         let first_ns = self.waiting.range((key, 0, 0)..).next().map_or(sent_ns, |(_, ns, _)| *ns);
         self.waiting.remove(&(key, sent_ns, client));
-        let service = self.keys.get_or_insert_with(key, KeyService::default);
+        let service = self.keys.get_or_default(key);
         let first_ns = first_ns.max(service.succeeded_ns);
         let earlier = service.failed_ns.take().filter(|failed| result.is_err() || first_ns <= failed.end);
         let from_ns = earlier.map_or(first_ns, |failed| failed.start);

@@ -147,13 +147,12 @@ impl Disk {
             self.continuous_since = number;
         }
         let hint_totals = self.hint_totals();
-        let cluster = self.cluster.clone();
         Boot {
             store: self.store,
             number,
             continuous_since: self.continuous_since,
             owed: hint_totals,
-            cluster,
+            cluster: self.cluster.clone(),
             seed,
         }
     }

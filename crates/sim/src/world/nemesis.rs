@@ -271,12 +271,7 @@ impl Nemesis {
     /// node.
     fn props(&mut self, node: u32) -> Fault {
         let node_confirms = Some(self.stream.between(0, u64::from(self.node_confirms_max)) as u8);
-        let at = Span::default();
-        let bucket = 0;
-        let n_val = None;
-        let allow_mult = None;
-        let last_write_wins = None;
-        Fault::SetBucketProps { at, node, bucket, n_val, node_confirms, allow_mult, last_write_wins }
+        Fault::SetBucketProps { at: Span::default(), node, bucket: 0, n_val: None, node_confirms, allow_mult: None, last_write_wins: None }
     }
 
     /// Takes a spare node, which counts as a member from then on.

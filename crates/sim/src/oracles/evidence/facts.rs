@@ -83,7 +83,7 @@ impl Facts {
     }
 
     pub fn note(&mut self, now_ns: u64, key: &Key, fact: KeyFact) {
-        let facts = self.keys.get_or_insert_with(key.clone(), Vec::new);
+        let facts = self.keys.get_or_default(key.clone());
         facts.retain(|(other, _)| *other != fact);
         facts.push((fact, now_ns));
     }

@@ -110,7 +110,7 @@ impl OneValueBuckets {
     /// Called when a coordinator creates a version of `key`.
     pub fn on_version(&mut self, key: &Key, (write, dot): (Option<WriteId>, Dot), written_at: WallTime) {
         let is_over = self.is_over(key);
-        let rivalry = self.keys.get_or_insert_with(key.clone(), Rivalry::default);
+        let rivalry = self.keys.get_or_default(key.clone());
         let kept = if is_over { SAFE_VERSIONS_MAX } else { 0 };
         rivalry.safe.drain(..rivalry.safe.len().saturating_sub(kept));
         // An earlier attempt of a retried write may have been displaced.

@@ -110,8 +110,7 @@ impl HintOracle {
                 let holder = holder.id();
                 found.extend(keys.iter().map(|key| {
                     let state = process.disk.read(key).digest();
-                    let key = key.clone();
-                    FoundHint { holder, home, key, state, deliverable_since, limit_ns }
+                    FoundHint { holder, home, key: key.clone(), state, deliverable_since, limit_ns }
                 }));
             }
         }

@@ -73,13 +73,11 @@ impl HintsSufficeOracle {
     ) {
         if self.put_duration_max_ns.is_some() {
             snapshot.homes(key).iter().for_each(|home| self.on_stored(snapshot.at_ns, *home, key));
-            let acknowledged_ns = snapshot.at_ns;
-            let key = key.clone();
             self.running.push_back(AckedPut {
                 received_ns,
-                acknowledged_ns,
+                acknowledged_ns: snapshot.at_ns,
                 coordinator,
-                key,
+                key: key.clone(),
                 write,
                 unhinted: Vec::new(),
             });

@@ -55,7 +55,7 @@ impl DeadlineOracle {
             on_node: snapshot.monotonic_time(node) + time_left,
             true_ns: snapshot.at_ns.saturating_add(time_left.as_nanos() as u64),
         };
-        let latest = self.deadlines.get_or_insert_with((node, request), Deadline::default);
+        let latest = self.deadlines.get_or_default((node, request));
         *latest = deadline.max(*latest);
     }
 

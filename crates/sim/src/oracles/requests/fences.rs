@@ -39,7 +39,7 @@ impl FenceOracle {
             return;
         };
         for key in keys {
-            let agreed = self.agreed.get_or_insert_with(key.clone(), Vec::new);
+            let agreed = self.agreed.get_or_default(key.clone());
             agreed.retain(|(other, earlier)| *other != node || *earlier > fence);
             agreed.push((node, fence));
         }

@@ -111,7 +111,7 @@ impl OverlapOracle {
             .min()
             .unwrap_or(0);
         // Copy on write: a pending get keeps the writes that were acknowledged when it started.
-        let acked = Arc::make_mut(self.acked.get_or_insert_with(key.clone(), Arc::default));
+        let acked = Arc::make_mut(self.acked.get_or_default(key.clone()));
         if acked.n != n {
             let by_homes = vec![WriteSet::default(); usize::from(n) + 1];
             *acked = AckedWrites { n, by_homes, ..AckedWrites::default() };

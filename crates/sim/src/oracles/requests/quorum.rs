@@ -99,11 +99,9 @@ impl QuorumOracle {
         }
         let (needs, notfound_ok) = needs_of(&request.op, &props_of(&request.op, &status, &key));
         if let ClientOp::Get(_) = request.op {
-            let answers = Vec::new();
-            let digests = Vec::new();
             self.gets.insert(
                 (node, request.call),
-                PendingGet { at_ns, key, needs, notfound_ok, answers, digests },
+                PendingGet { at_ns, key, needs, notfound_ok, answers: Vec::new(), digests: Vec::new() },
             );
         } else {
             self.first_received.get_or_insert_with(id, || at_ns);

@@ -58,7 +58,7 @@ impl RegularOracle {
     ) {
         let Some(place) = snapshot.truth.place(write) else { return };
         let homes = snapshot.homes(key);
-        let of_key = self.acked.get_or_insert_with(key.clone(), Vec::new);
+        let of_key = self.acked.get_or_default(key.clone());
         for home in by.iter().filter(|node| homes.contains(node)) {
             let index = of_key.binary_search_by_key(home, |(home, _)| *home).unwrap_or_else(|index| {
                 of_key.insert(index, (*home, Arc::default()));

@@ -39,12 +39,12 @@ pub struct ContextOracle {
 impl ContextOracle {
     pub fn on_dot_issued(&mut self, truth: &Truth, key: &Key, dot: Dot, write: WriteId) {
         let Some(place) = truth.place(write) else { return };
-        let of_key = self.writes.get_or_insert_with(key.clone(), BTreeMap::new);
+        let of_key = self.writes.get_or_default(key.clone());
         of_key.entry(dot.actor).or_default().push((dot.counter, write, place));
     }
 
     pub fn on_stamped(&mut self, truth: &Truth, key: &Key, tombstones: &Siblings) {
-        self.stamped.get_or_insert_with(key.clone(), WriteSet::default).join(&truth.known_in(tombstones));
+        self.stamped.get_or_default(key.clone()).join(&truth.known_in(tombstones));
     }
 
     /// Called when a coordinator turns `before` into `after`. Returns the spent tombstones that this replaced
@@ -67,7 +67,7 @@ impl ContextOracle {
         let mut unread = spent.filter(|write| !truth.is_among(*write, &truth.known_in(after))).peekable();
         unread.peek()?;
         let spent = truth.known_to(unread);
-        self.spent.get_or_insert_with(key.clone(), WriteSet::default).join(&spent);
+        self.spent.get_or_default(key.clone()).join(&spent);
         Some(spent)
     }
 

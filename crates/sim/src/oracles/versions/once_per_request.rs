@@ -164,7 +164,7 @@ let before = seconds(before);
     }
 
     pub fn on_numbered_attempt(&mut self, request: RequestId, dot: Dot, number: u64) {
-        self.numbered.get_or_insert_with(request, Vec::new).push((dot, number));
+        self.numbered.get_or_default(request).push((dot, number));
     }
 
     /// Returns a version in `state`, and a later attempt of the same request that `state` has seen. A causal

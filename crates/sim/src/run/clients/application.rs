@@ -205,10 +205,8 @@ impl Cluster<'_, '_> {
             return Link::Cut;
         }
         let seed = simulator.agenda.seed(EventPlace::Request { node }, Subject::number(0));
-        let latency = simulator.scenario.network.client_latency();
         let mut draws = seed.draws();
-        let distances = simulator.network.sites.round_trip(client, node.position());
-        let round_trip_ns = distances.map(|distance| latency.sample_with(distance, &mut draws)).iter().sum();
+let round_trip_ns = simulator.network.request_latency_ns(client, node, &mut draws) + simulator.network.response_latency_ns(client, node, &mut draws);
         let process = &simulator.nodes[node];
         match process.node {
             Some(_) => Link::Open(

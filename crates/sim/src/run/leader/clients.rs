@@ -69,8 +69,7 @@ impl Run<'_> {
         let call = CallId(self.calls_begun);
         let seed = self.seeds.seed(self.now_ns, EventPlace::Request { node }, Subject::key(&ask.key));
         self.calls.insert(call, Call { request: Rc::clone(&request), node, has_reached_node: false, seed });
-        let [distance, _] = self.network.sites.round_trip(client, ask.node);
-        let latency_ns = self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
+        let latency_ns = self.network.request_latency_ns(client, node, &mut seed.draws());
         // As in the leaderless design, a lost request with a long timeout fails soon after all faults have
         // ended.
         let latest_ns =
@@ -107,9 +106,8 @@ impl Run<'_> {
         if let [_, true] = self.network.cuts_off(request.client, node) {
             return self.meter.count(Counter::ClientMessagesLost);
         }
-        let [_, distance] = self.network.sites.round_trip(request.client, node.position());
         let mut draws = self.seeds.reply_seed(self.now_ns, seed, 1).draws();
-        let latency_ns = self.scenario.network.client_latency().sample_with(distance, &mut draws);
+        let latency_ns = self.network.response_latency_ns(request.client, node, &mut draws);
         self.schedule(latency_ns, Event::Response { call, response });
     }
 

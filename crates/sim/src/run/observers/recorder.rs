@@ -316,14 +316,12 @@ impl Recorder {
         let lanes = (Lane::Client(client), Lane::Node(node.index()));
         let text = describe::request(request, snapshot.truth);
         let request_message = self.send_client_message(at, lanes, text, index);
-        let response_message = None;
-        let is_abandoned = false;
         let call = Call {
             client,
             request_message,
-            response_message,
+            response_message: None,
             request: index,
-            is_abandoned,
+            is_abandoned: false,
             is_cut_off: false,
         };
         self.calls.insert(request.call, call);

@@ -36,8 +36,7 @@ pub struct Gaps {
 impl Gaps {
     pub fn report(&self) -> StorageCompletion {
         let partitions = self.partitions.iter().copied().collect();
-        let may_hold_reaped = self.may_hold_reaped;
-        StorageCompletion::Damaged { partitions, may_hold_reaped }
+        StorageCompletion::Damaged { partitions, may_hold_reaped: self.may_hold_reaped }
     }
 }
 
