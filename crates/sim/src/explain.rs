@@ -1,5 +1,4 @@
-//! Views of a run for people and for other tools: reports, HTML pages, recordings, and the cluster state at a
-//! given time.
+//! Explanations of a run for people: the report as text, the HTML page, and the likely cause of a violation.
 
 pub mod cause;
 #[doc(hidden)]

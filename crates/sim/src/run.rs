@@ -5,6 +5,8 @@
 //!
 //! [`Simulator`] is made of single-purpose components. Its own methods are the steps that span several of
 //! them: passing an input to a node, delivering a request, injecting a fault, or ending the run.
+//!
+//! This layer also has the observers and replays of a run, and the leader-based design for comparison.
 
 pub mod checkpoints;
 pub(crate) mod clients;
@@ -46,7 +48,7 @@ use crate::trace::Recording;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
 use crate::workload::application::AppInput;
-use crate::world::agenda::{Agenda, Event};
+use crate::world::event_queue::{EventQueue, Event};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 use crate::world::network::Network;
 use crate::world::nodes::Nodes;
@@ -100,7 +102,7 @@ impl Scenario {
 pub(crate) struct Simulator<'a> {
     scenario: &'a Scenario,
     bug: Option<PlantedBug>,
-    agenda: Agenda,
+    queue: EventQueue,
     pub nodes: Nodes,
     disk_speeds: DiskSpeeds,
     network: Network,
@@ -132,7 +134,7 @@ impl<'a> Simulator<'a> {
         Self {
             scenario,
             bug: scenario.bug(),
-            agenda: Agenda::new(scenario, streams),
+            queue: EventQueue::new(scenario, streams),
             network: Network::of(scenario, nodes.count(), streams),
             feedback: Feedback::new(scenario),
             disk_speeds: DiskSpeeds::new(scenario.further.disk.slow.as_deref(), scenario.duration),
@@ -163,45 +165,45 @@ impl<'a> Simulator<'a> {
                 let next = self.clients.think(client, 0);
                 self.schedule_client(client, next);
             }
-            for owner in 0..self.ledger.keys().count() { self.agenda.schedule(0, Event::Ledger { owner }); }
+            for owner in 0..self.ledger.keys().count() { self.queue.schedule(0, Event::Ledger { owner }); }
         }
         let cluster = &self.scenario.cluster;
         if cluster.replica_timeout.ns() / 4 > cluster.reap_after.max(cluster.gossip_interval).ns() {
             self.meter.features.note_until(Feature::LongTimeouts, u64::MAX);
         }
-        self.faults.schedule_first_events(self.scenario, &mut self.agenda);
+        self.faults.schedule_first_events(self.scenario, &mut self.queue);
         if let Some(listing) = self.scenario.listing {
-            self.agenda.schedule_at(listing.every.ns(), Event::BeginListing);
+            self.queue.schedule_at(listing.every.ns(), Event::BeginListing);
         }
-        self.agenda.schedule_at(self.scenario.duration.ns(), Event::AllFaultsEnd);
+        self.queue.schedule_at(self.scenario.duration.ns(), Event::AllFaultsEnd);
     }
 
     pub fn run(&mut self) {
         self.begin();
         let mut end = self.scenario.duration.ns() + self.scenario.settle.ns();
-        while let Some(at) = self.agenda.next_time() {
+        while let Some(at) = self.queue.next_time() {
             if at > end
                 && self.scenario.settles_while_progressing()
                 && self.rest.extends(self.meter.repairs())
             {
                 end += self.scenario.settle.ns();
             }
-            let is_over = at > self.agenda.stop_at_ns
+            let is_over = at > self.queue.stop_at_ns
                 || (at > end && !self.rest.has_begun() && !self.has_application_delayed_settling(at));
             if is_over || self.rest.is_over() {
                 break;
             }
-            self.agenda.advance_to(at);
-            if self.agenda.events().is_multiple_of(4_096) && !self.audience.note_progress(at) {
+            self.queue.advance_to(at);
+            if self.queue.events().is_multiple_of(4_096) && !self.audience.note_progress(at) {
                 break;
             }
             if self.inform(|oracle, snapshot| oracle.inspect(snapshot)) {
                 self.after_inspection(at);
             }
-            let event = self.agenda.pop().expect("an event is due");
+            let event = self.queue.pop().expect("an event is due");
             if let Event::AllFaultsEnd = event {
                 // A fault that delays messages is not over until they have arrived.
-                let late = self.agenda.iter().filter(|(_, event)| matches!(event, Event::Deliver { .. }));
+                let late = self.queue.iter().filter(|(_, event)| matches!(event, Event::Deliver { .. }));
                 end += late.map(|(due_ns, _)| due_ns.saturating_sub(at)).max().unwrap_or(0);
             }
             self.execute(event);
@@ -221,11 +223,11 @@ self.audience.emit_recording(now_ns);
 // Inlined to avoid another copy of the event.
     #[inline(always)]
     fn execute(&mut self, event: Event) {
-        if let Some(until) = self.nodes.paused_until(self.agenda.now(), &event) {
+        if let Some(until) = self.nodes.paused_until(self.queue.now(), &event) {
             if let Event::Deliver { from, to, .. } = event {
                 self.record(|recorder, snapshot| recorder.record_delay(snapshot.at_ns, from, to, until));
             }
-            return self.agenda.schedule_at(until, event);
+            return self.queue.schedule_at(until, event);
         }
         match event {
             Event::Deliver { from, to, traffic, delta_bytes, message } => {
@@ -249,13 +251,13 @@ self.audience.emit_recording(now_ns);
             }
             Event::Fault { index } => self.inject(FaultLog::listed(index), &self.scenario.fault[index]),
             Event::PartOfFault(origin, fault) => {
-                if self.agenda.is_fault_phase() {
+                if self.queue.is_fault_phase() {
                     self.inject(origin, &fault);
                 }
             }
             Event::CheckHealing => {
-                let Self { faults, agenda, meter, nodes, clients, network, operator, .. } = self;
-                faults.check_healing(agenda, meter, nodes, clients, network, operator);
+                let Self { faults, queue, meter, nodes, clients, network, operator, .. } = self;
+                faults.check_healing(queue, meter, nodes, clients, network, operator);
             }
             Event::NemesisFault => self.inject_random_fault(),
             Event::CoincidingFault { node, peer } => self.inject_coinciding_fault(node, peer),
@@ -281,18 +283,18 @@ self.audience.emit_recording(now_ns);
     }
 
     pub fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
-        event(&mut self.oracle, &self.nodes.snapshot(&self.agenda, self.clients.truth(), &self.network))
+        event(&mut self.oracle, &self.nodes.snapshot(&self.queue, self.clients.truth(), &self.network))
     }
 
     fn record(&mut self, event: impl FnOnce(&mut Recorder, &ClusterSnapshot<'_>)) {
         if let Some(recorder) = self.audience.recorder() {
-            event(recorder, &self.nodes.snapshot(&self.agenda, self.clients.truth(), &self.network));
+            event(recorder, &self.nodes.snapshot(&self.queue, self.clients.truth(), &self.network));
         }
     }
 
     fn evidence(&mut self) -> (&mut Checkpoints, Evidence<'_>) {
-        let Self { scenario, agenda, nodes, faults, network, clients, oracle, meter, checkpoints, .. } = self;
-        (checkpoints, Evidence { scenario, agenda, nodes, faults, network, clients, oracle, meter })
+        let Self { scenario, queue, nodes, faults, network, clients, oracle, meter, checkpoints, .. } = self;
+        (checkpoints, Evidence { scenario, queue, nodes, faults, network, clients, oracle, meter })
     }
 }
 

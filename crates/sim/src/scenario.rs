@@ -1,4 +1,5 @@
 //! Scenario files: TOML descriptions of a cluster, its network, a workload, faults and the expected result.
+//! The counters and invariants that an expectation can name are also defined here.
 
 mod application;
 mod checks;

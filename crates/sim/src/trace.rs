@@ -1,5 +1,5 @@
 //! Traces of runs. Every run has a digest, which is a hash of all inputs to all nodes. A full recording is
-//! made only on request.
+//! made only on request, or merged from the recordings of real nodes, and can be exported for other tools.
 
 mod chrome;
 mod datatype;

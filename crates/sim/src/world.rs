@@ -1,7 +1,7 @@
-//! The simulated world: time, the network, the nodes with their disks and clocks, and the nemesis that draws
-//! faults.
+//! The simulated world: the event queue, the network, the nodes with their disks and clocks, and the nemesis
+//! that draws faults.
 
-pub(crate) mod agenda;
+pub(crate) mod event_queue;
 pub(crate) mod clock;
 pub(crate) mod cluster_snapshot;
 pub(crate) mod copies;

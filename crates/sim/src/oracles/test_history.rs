@@ -12,7 +12,7 @@ use crate::scenario::file::Scenario;
 use crate::scenario::{NetworkSpec, Sites};
 use crate::streams::Streams;
 use crate::workload::Truth;
-use crate::world::agenda::Agenda;
+use crate::world::event_queue::EventQueue;
 use crate::world::cluster_snapshot::{ClusterSnapshot, Rings};
 use crate::world::network::Network;
 
@@ -59,7 +59,7 @@ pub struct TestHistory {
     rings: Rings,
     truth: Truth,
     network: Network,
-    agenda: Agenda,
+    queue: EventQueue,
 }
 
 impl TestHistory {
@@ -67,7 +67,7 @@ impl TestHistory {
         let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
         let network = Network::new(NetworkSpec::default(), Sites::default(), nodes as usize, Streams::new(1));
         let rings = Rings::new(Ring::new(&members, 8, 3).unwrap(), 3);
-        Self { rings, truth: Truth::default(), network, agenda: Agenda::new(&scenario(), Streams::new(1)) }
+        Self { rings, truth: Truth::default(), network, queue: EventQueue::new(&scenario(), Streams::new(1)) }
     }
 
     pub fn write(&mut self, seen: &[WriteId]) -> WriteId {
@@ -93,7 +93,7 @@ impl TestHistory {
             truth: &self.truth,
             processes: &[],
             network: &self.network,
-            agenda: &self.agenda,
+            queue: &self.queue,
             links: None,
         }
     }

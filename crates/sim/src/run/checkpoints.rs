@@ -26,7 +26,7 @@ use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::{Clients, Obsolete, Truth};
-use crate::world::agenda::Event;
+use crate::world::event_queue::Event;
 use crate::world::copies::Payload;
 
 /// How long nodes may take to finish the work that a late message triggers.
@@ -68,7 +68,7 @@ impl Checkpoint {
         let is_in_flight = |event: &Event| {
             matches!(event, Event::Deliver { .. } | Event::Request { .. } | Event::Storage { .. })
         };
-        let arrivals = run.agenda.iter().filter(|(_, event)| is_in_flight(event)).map(|(due_ns, _)| due_ns);
+        let arrivals = run.queue.iter().filter(|(_, event)| is_in_flight(event)).map(|(due_ns, _)| due_ns);
         let waits = run
             .nodes
             .iter()
@@ -80,8 +80,8 @@ impl Checkpoint {
             states.entry(key).or_default().push(state);
         }
         let mut checkpoint = Self {
-            at_ns: run.agenda.now(),
-            quiet_ns: arrivals.chain(waits).fold(run.agenda.now(), u64::max),
+            at_ns: run.queue.now(),
+            quiet_ns: arrivals.chain(waits).fold(run.queue.now(), u64::max),
             requests_begun: run.clients.requests_begun(),
             floors: truth.last_places().collect(),
             settled_changes: BTreeSet::new(),
@@ -113,7 +113,7 @@ impl Checkpoint {
     /// Returns whether the nodes have finished all requests that had started by the checkpoint. A write still
     /// in flight to a disk stays undecided.
     fn try_close(&mut self, run: &Evidence<'_>, timeout_ns: u64, every_ns: u64) -> bool {
-        let now_ns = run.agenda.now();
+        let now_ns = run.queue.now();
         // A node that is paused before a request times out resumes that request afterwards.
         if now_ns <= self.quiet_ns.saturating_add(timeout_ns) {
             self.quiet_ns = run
@@ -127,7 +127,7 @@ impl Checkpoint {
             return false;
         }
         let truth = run.clients.truth();
-        for payload in run.nodes.snapshot(run.agenda, truth, run.network).payloads() {
+        for payload in run.nodes.snapshot(run.queue, truth, run.network).payloads() {
             match payload {
                 Payload::Request(request) if has_begun(&self.requests_begun, request) => {
                     self.quiet_ns = now_ns;
@@ -227,7 +227,7 @@ impl Checkpoints {
     /// run it reproduces.
     pub fn forget_old_writes(&mut self, run: &mut Evidence<'_>) {
         let every_ns = run.scenario.judge_every.ns();
-        if every_ns == 0 || !run.agenda.is_fault_phase() {
+        if every_ns == 0 || !run.queue.is_fault_phase() {
             return;
         }
         let visits = run.clients.visits_ended();
@@ -237,8 +237,8 @@ impl Checkpoints {
         if let Some(checkpoint) = self.open.take_if(|open| open.try_close(run, timeout_ns, every_ns)) {
             self.check_and_forget(run, checkpoint);
         }
-        let has_use = (is_crowded || run.agenda.now() >= every_ns)
-            && run.agenda.now() + every_ns < run.scenario.duration.ns();
+        let has_use = (is_crowded || run.queue.now() >= every_ns)
+            && run.queue.now() + every_ns < run.scenario.duration.ns();
         if self.open.is_none() && has_use && run.faults.copy_processes.is_empty() {
             self.open = Some(Checkpoint::new(run));
             self.visits = visits;

@@ -17,13 +17,13 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::util::node_index::NodeIndex;
 use crate::workload::{AttemptFailure, NextStep, OutgoingRequest};
-use crate::world::agenda::Event;
-use crate::world::agenda::event_seeds::{EventPlace, Subject};
+use crate::world::event_queue::Event;
+use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 
 impl Simulator<'_> {
     pub fn begin_visit(&mut self, client: usize) {
-        let now_ns = self.agenda.now();
-        match (self.agenda.is_fault_phase() || self.clients.has_late_visit(client, now_ns), &self.host) {
+        let now_ns = self.queue.now();
+        match (self.queue.is_fault_phase() || self.clients.has_late_visit(client, now_ns), &self.host) {
             (true, Some(_)) => self.begin_application_visit(client),
             (true, None) => {
                 if self.clients.is_ring_due(now_ns) {
@@ -42,8 +42,8 @@ impl Simulator<'_> {
     pub fn send_request(&mut self, client: usize, ask: OutgoingRequest) -> CallId {
         let call = self.calls.next_id();
         let node = NodeIndex::from_position(ask.node);
-        let seed = self.agenda.seed(EventPlace::Request { node }, Subject::key(&ask.key));
-        let arrives_ns = self.agenda.now() + self.network.request_latency_ns(client, node, &mut seed.draws());
+        let seed = self.queue.seed(EventPlace::Request { node }, Subject::key(&ask.key));
+        let arrives_ns = self.queue.now() + self.network.request_latency_ns(client, node, &mut seed.draws());
         // An application's client has its own timeouts.
         let from_ns =
             if self.host.is_some() { arrives_ns.max(self.scenario.duration.ns()) } else { arrives_ns };
@@ -57,7 +57,7 @@ impl Simulator<'_> {
                 needs: None,
                 ring: None,
                 is_get: matches!(ask.op, ClientOp::Get(_)),
-                sent_ns: self.agenda.now(),
+                sent_ns: self.queue.now(),
                 concurrent: self.calls.count(),
                 has_reached_node: false,
                 is_not_applied: false,
@@ -69,15 +69,15 @@ impl Simulator<'_> {
         let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout };
         self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));
         if let Some(after) = ask.crash_after {
-            self.agenda.schedule(after.ns(), Event::ClientCrash { call });
+            self.queue.schedule(after.ns(), Event::ClientCrash { call });
         }
         if let [true, _] = self.network.cuts_off(client, node) {
             self.lose_client_message(call, expires_ns);
             return call;
         }
-        self.agenda.schedule_at(arrives_ns, Event::Request { node, request: Box::new(request) });
-        if self.nodes[node].downtime.paused_until_ns > self.agenda.now() {
-            self.agenda.schedule_at(expires_ns, Event::ClientTimeout { call });
+        self.queue.schedule_at(arrives_ns, Event::Request { node, request: Box::new(request) });
+        if self.nodes[node].downtime.paused_until_ns > self.queue.now() {
+            self.queue.schedule_at(expires_ns, Event::ClientTimeout { call });
         }
         call
     }
@@ -87,7 +87,7 @@ impl Simulator<'_> {
             return self.break_connection(request.call);
         }
         // After a pause, a real node checks whether the client of a write has disconnected.
-        let is_abandoned = self.nodes[node].downtime.paused_until_ns == self.agenda.now()
+        let is_abandoned = self.nodes[node].downtime.paused_until_ns == self.queue.now()
             && self.calls.get(request.call).is_none()
             && !self.ledger.awaits(request.call);
         if is_abandoned && !matches!(request.op, ClientOp::Get(_)) {
@@ -98,7 +98,7 @@ impl Simulator<'_> {
         }
         self.note_demand(node, &request);
         if let Some(status) = self.nodes[node].status() { self.meter.features.on_request(status, &request); }
-        self.nodes[node].client_requests += u64::from(self.clients.is_measuring(self.agenda.now()));
+        self.nodes[node].client_requests += u64::from(self.clients.is_measuring(self.queue.now()));
         let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
         if is_ledger_get || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
             self.handle(node, Input::GetForWrite(request));
@@ -115,15 +115,15 @@ impl Simulator<'_> {
             return self.ledger.on_response(call, result);
         }
         let Some(&Call { seed, client, node, expires_ns, .. }) = self.calls.get(call) else {
-            self.rest.pace.on_response(self.agenda.now(), call, matches!(result, Some(Ok(_))));
-            return self.rest.final_reads.on_response(self.agenda.now(), &mut self.clients, call, result);
+            self.rest.pace.on_response(self.queue.now(), call, matches!(result, Some(Ok(_))));
+            return self.rest.final_reads.on_response(self.queue.now(), &mut self.clients, call, result);
         };
-        let seed = self.agenda.reply_seed(seed, u8::from(result.is_some()));
+        let seed = self.queue.reply_seed(seed, u8::from(result.is_some()));
         if let [_, true] = self.network.cuts_off(client, node) {
             return self.lose_client_message(call, expires_ns);
         }
         let latency_ns = self.network.response_latency_ns(client, node, &mut seed.draws());
-self.agenda.schedule(latency_ns, Event::Response { call, result });
+self.queue.schedule(latency_ns, Event::Response { call, result });
     }
 
     pub fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
@@ -143,12 +143,12 @@ self.agenda.schedule(latency_ns, Event::Response { call, result });
             None => {}
         }
         if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
-            self.meter.timeline.record_request(self.agenda.now(), self.agenda.now() - began);
+            self.meter.timeline.record_request(self.queue.now(), self.queue.now() - began);
         }
         if call.is_not_applied && result.is_some() {
             self.clients.note_not_applied(client);
         }
-        let next = self.clients.on_response(client, self.agenda.now(), result, has_reached_node);
+        let next = self.clients.on_response(client, self.queue.now(), result, has_reached_node);
         self.schedule_client(client, next);
     }
 
@@ -157,9 +157,9 @@ self.agenda.schedule(latency_ns, Event::Response { call, result });
         match next {
             NextStep::Ask(ask) => match self.clients.take_backoff_ns(client) {
                 0 => _ = self.send_request(client, ask),
-                pause => self.agenda.schedule(pause, Event::ClientRestart { client }),
+                pause => self.queue.schedule(pause, Event::ClientRestart { client }),
             },
-            NextStep::Think(pause) => self.agenda.schedule(pause, Event::Visit { client }),
+            NextStep::Think(pause) => self.queue.schedule(pause, Event::Visit { client }),
             NextStep::Rest => {}
         }
     }
@@ -177,8 +177,8 @@ self.agenda.schedule(latency_ns, Event::Response { call, result });
         self.record(|recorder, _| recorder.record_lost_client_message(call));
         self.meter.count(Counter::ClientMessagesLost);
         let latest_ns = call_expires_ns(self.scenario, self.scenario.duration.ns(), None);
-        self.agenda
-            .schedule_at(expires_ns.min(latest_ns).max(self.agenda.now()), Event::ClientTimeout { call });
+        self.queue
+            .schedule_at(expires_ns.min(latest_ns).max(self.queue.now()), Event::ClientTimeout { call });
     }
 
     /// Crashes the client of `call`, which retries the request after it restarts.
@@ -186,7 +186,7 @@ self.agenda.schedule(latency_ns, Event::Response { call, result });
         let Some(client) = self.abandon_call(call) else { return };
         self.record(|recorder, snapshot| recorder.record_client_crash(snapshot, call));
         let downtime = self.clients.on_crash(client);
-        self.agenda.schedule(downtime, Event::ClientRestart { client });
+        self.queue.schedule(downtime, Event::ClientRestart { client });
     }
 
     /// Removes a call whose client has stopped waiting. Its node may still be working on it.
@@ -212,7 +212,7 @@ self.agenda.schedule(latency_ns, Event::Response { call, result });
         let Some(client) = self.abandon_call(call) else { return };
         self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
         let timeout = ClientError::Timeout { needed: 1, got: 0 };
-        let next = self.clients.on_response(client, self.agenda.now(), Some(Err(timeout)), true);
+        let next = self.clients.on_response(client, self.queue.now(), Some(Err(timeout)), true);
         self.schedule_client(client, next);
     }
 
@@ -223,19 +223,19 @@ self.agenda.schedule(latency_ns, Event::Response { call, result });
         self.oracle.request_samples.add(
             &self.scenario.expect,
             &self.clients,
-            (self.agenda.now(), &request),
+            (self.queue.now(), &request),
             missed,
         );
-        self.audience.emit_operation(|| self.clients.row(self.agenda.now(), &request, staleness));
+        self.audience.emit_operation(|| self.clients.row(self.queue.now(), &request, staleness));
     }
 
     /// Starts the next listing of the fault phase, and schedules the one after it.
     pub fn begin_regular_listing(&mut self) {
         let Some(spec) = self.scenario.listing else { return };
-        if !self.agenda.is_fault_phase() {
+        if !self.queue.is_fault_phase() {
             return;
         }
-        self.agenda.schedule(spec.every.ns(), Event::BeginListing);
+        self.queue.schedule(spec.every.ns(), Event::BeginListing);
         let number = self.calls.listings.begun();
         let nodes = u64::from(self.scenario.cluster.nodes);
         let call = self.calls.next_id();

@@ -8,7 +8,7 @@ use cartwheel_core::internal::Input;
 
 use crate::run::Simulator;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::Event;
+use crate::world::event_queue::Event;
 use crate::world::clock::{ClockEvent, Measurement};
 
 /// How often a node checks for peers that are due to be queried.
@@ -24,7 +24,7 @@ impl Simulator<'_> {
     pub(crate) fn begin_clock_readings(&mut self, started: NodeIndex) {
         for (process, node) in self.nodes.indexed().filter(|(process, _)| process.node.is_some()) {
             let event = if node == started { ClockEvent::Round } else { ClockEvent::Call(started) };
-            self.agenda.schedule(0, Event::Clock { node, start: process.starts, event });
+            self.queue.schedule(0, Event::Clock { node, start: process.starts, event });
         }
     }
 
@@ -36,7 +36,7 @@ impl Simulator<'_> {
         match event {
             ClockEvent::Round => {
                 self.nodes.indexes().for_each(|peer| self.ask_for_time_if_due(node, peer));
-                self.agenda.schedule(ROUND_NS, Event::Clock { node, start, event });
+                self.queue.schedule(ROUND_NS, Event::Clock { node, start, event });
             }
             ClockEvent::Call(peer) => {
                 process.peer_clocks.due_ns.remove(&peer);
@@ -47,7 +47,7 @@ impl Simulator<'_> {
                 let peer = NodeIndex::from_id(reading.peer);
                 // A real node has only one query outstanding per peer, so the replies stay in order.
                 if last.get(&peer).is_none_or(|last| last.asked_ns <= measurement.asked_ns) {
-                    last.insert(peer, Measurement { arrived_ns: self.agenda.now(), ..*measurement });
+                    last.insert(peer, Measurement { arrived_ns: self.queue.now(), ..*measurement });
                     self.handle(node, Input::Clock(*reading));
                 }
             }
@@ -73,7 +73,7 @@ impl Simulator<'_> {
     }
 
     fn ask_for_time_if_due(&mut self, node: NodeIndex, peer: NodeIndex) {
-        let asked_ns = self.agenda.now();
+        let asked_ns = self.queue.now();
         let asker = &self.nodes[node];
         let asked = &self.nodes[peer];
         let is_due = asker.peer_clocks.due_ns.get(&peer).is_none_or(|due_ns| *due_ns <= asked_ns);
@@ -96,7 +96,7 @@ impl Simulator<'_> {
             peer_drift_ppb: asked.clock.drift_ppb,
         };
         let event = ClockEvent::Answer(Box::new(reading), Box::new(measurement));
-        self.agenda.schedule_at(arrived_ns, Event::Clock { node, start: asker.starts, event });
+        self.queue.schedule_at(arrived_ns, Event::Clock { node, start: asker.starts, event });
         self.nodes[node].peer_clocks.due_ns.insert(peer, asked_ns + reading.repeat_after().as_nanos() as u64);
     }
 }

@@ -21,7 +21,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::Trigger;
 use crate::streams::Component;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::Event;
+use crate::world::event_queue::Event;
 
 impl Simulator<'_> {
     pub fn start(&mut self, node: NodeIndex) {
@@ -43,11 +43,11 @@ impl Simulator<'_> {
             self.inform(|oracle, snapshot| oracle.on_store_renewed(snapshot, node));
         }
         self.nodes[node].config.compares_clocks = self.compares_clocks();
-        let seed = self.nodes.streams.seed(Component::Boot { node: node.index(), at_ns: self.agenda.now() });
+        let seed = self.nodes.streams.seed(Component::Boot { node: node.index(), at_ns: self.queue.now() });
         let process = &mut self.nodes[node];
         let boot = process.disk.next_boot(seed);
         if process.starts > 0 && boot.cluster.is_none() { self.oracle.in_doubt.insert(node.id()); }
-        process.reset_for_start(self.agenda.now());
+        process.reset_for_start(self.queue.now());
         let start =
             NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };
         self.inform(|oracle, snapshot| oracle.on_start(snapshot, node, start));
@@ -55,7 +55,7 @@ impl Simulator<'_> {
         self.meter.on_start(node);
         self.record(|recorder, snapshot| recorder.record_start(snapshot, node, boot.number));
         let process = &mut self.nodes[node];
-        let now = process.clock.read(self.agenda.now());
+        let now = process.clock.read(self.queue.now());
         let mut outbox = Outbox::new();
         let core = Node::start(process.config.clone(), boot.clone(), now, &mut outbox);
         self.audience.emit_step(NodeStep {
@@ -69,7 +69,7 @@ impl Simulator<'_> {
         if process.config.compares_clocks {
             self.begin_clock_readings(node);
         }
-        self.nodes.update_ring(self.agenda.now(), node);
+        self.nodes.update_ring(self.queue.now(), node);
         self.execute_outputs(node, &mut outbox);
         let commits = self.nodes[node].disk.log.written();
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
@@ -79,22 +79,22 @@ impl Simulator<'_> {
         if self.nodes[node].disk.log.known_synced() < commits {
             self.report_durable_commits(node);
         }
-        self.nodes.schedule_timer(&mut self.agenda, node);
-        self.faults.on_trigger(&mut self.agenda, &mut self.meter, node, Trigger::Started);
+        self.nodes.schedule_timer(&mut self.queue, node);
+        self.faults.on_trigger(&mut self.queue, &mut self.meter, node, Trigger::Started);
     }
 
     pub fn on_timer(&mut self, node: NodeIndex, start: u32) {
         let process = &mut self.nodes[node];
-        if process.starts != start || process.timer_at.is_none_or(|due_ns| due_ns > self.agenda.now()) {
+        if process.starts != start || process.timer_at.is_none_or(|due_ns| due_ns > self.queue.now()) {
             return;
         }
         process.timer_at = None;
         process.timer_for = None;
-        let now = process.clock.read(self.agenda.now()).monotonic;
+        let now = process.clock.read(self.queue.now()).monotonic;
         if process.node.as_ref().and_then(Node::next_timeout).is_some_and(|wanted| wanted <= now) {
             self.handle(node, Input::Timeout);
         } else {
-            self.nodes.schedule_timer(&mut self.agenda, node);
+            self.nodes.schedule_timer(&mut self.queue, node);
         }
     }
 
@@ -109,23 +109,23 @@ impl Simulator<'_> {
         if DeltaWriter::uses_delta(&message) && self.nodes.links.is_none() {
             let starts = [from, to].map(|node| self.nodes[node].starts);
             let decoded = self.nodes[to].connections.carry(from, starts, &message);
-            let origin = Origin { node: from.id(), at_ns: self.agenda.now() };
+            let origin = Origin { node: from.id(), at_ns: self.queue.now() };
             message = codecs::check(origin, "a delta", &message, decoded, &mut self.oracle.findings)
                 .unwrap_or(message);
         }
-        self.faults.copy_processes.note_original_heard(self.agenda.now(), &self.nodes, from, to);
+        self.faults.copy_processes.note_original_heard(self.queue.now(), &self.nodes, from, to);
         self.report_attached_load(from, to, &message);
         let bytes_before = self.meter.bytes_received();
         self.handle(to, Input::Peer { from: from.id(), message });
         self.meter.on_delivery(
-            self.clients.is_measuring(self.agenda.now()),
+            self.clients.is_measuring(self.queue.now()),
             traffic,
             bytes_before,
             delta_bytes,
         );
         self.ask_for_missing_time(to, from);
         if traffic == Traffic::Gossip {
-            self.meter.measure_spread(self.agenda.now(), &self.nodes);
+            self.meter.measure_spread(self.queue.now(), &self.nodes);
         }
     }
 
@@ -136,11 +136,11 @@ impl Simulator<'_> {
             if self.nodes[node].node.is_none() {
                 return;
             }
-            self.meter.on_input(self.agenda.now(), node, input);
+            self.meter.on_input(self.queue.now(), node, input);
             self.inform(|oracle, snapshot| oracle.on_input(snapshot, node, input));
         }
         let process = &mut self.nodes.processes[node.position()];
-        let now = process.clock.read(self.agenda.now());
+        let now = process.clock.read(self.queue.now());
         let Some(core) = &mut process.node else { return };
         let mut outbox = mem::take(&mut self.nodes.outbox);
         let copy = self.audience.wants_steps().then(|| Box::new(input.clone()));
@@ -161,7 +161,7 @@ impl Simulator<'_> {
         }
         self.execute_outputs(node, &mut outbox);
         self.nodes.outbox = outbox;
-        self.nodes.schedule_timer(&mut self.agenda, node);
+        self.nodes.schedule_timer(&mut self.queue, node);
     }
 
     fn execute_outputs(&mut self, node: NodeIndex, outbox: &mut Outbox) {
@@ -175,7 +175,7 @@ impl Simulator<'_> {
                 self.note_state(node, state, peer);
             }
             if self.faults.has_aimed_faults() {
-                self.faults.watch_output(&mut self.agenda, &mut self.meter, node, output);
+                self.faults.watch_output(&mut self.queue, &mut self.meter, node, output);
             }
             match output {
                 Output::Reply(reply) => {
@@ -194,13 +194,13 @@ impl Simulator<'_> {
                 Output::Coverage(reply) if self.host.is_some() => self.on_application_listing(reply),
                 Output::Coverage(reply) => {
                     self.ledger.on_listing(reply);
-                    self.calls.listings.on_reply(&mut self.agenda, &mut self.meter, reply);
+                    self.calls.listings.on_reply(&mut self.queue, &mut self.meter, reply);
                 }
                 Output::StartOver { .. } => starts_over = true,
                 // Simulated nodes need no addresses to reach each other.
                 Output::Contact { .. } => {}
                 &mut Output::Event(CoreEvent::StoreStalled { ticket }) => {
-                    self.agenda
+                    self.queue
                         .schedule(0, Event::CancelUpdate { node, start: self.nodes[node].starts, ticket });
                 }
                 Output::Event(CoreEvent::NotApplied { call }) => {
@@ -216,15 +216,15 @@ impl Simulator<'_> {
                     }
                     // Siblings found by the simulator's own gets were not seen by clients.
                     if !(matches!(event, CoreEvent::SiblingsRead { .. }) && self.rest.has_read_keys()) {
-                        self.meter.count_event(self.agenda.now(), event);
+                        self.meter.count_event(self.queue.now(), event);
                     }
                 }
             }
         }
         outbox.clear();
         if starts_over {
-            self.agenda
-                .schedule_at(self.agenda.now(), Event::StartOver { node, start: self.nodes[node].starts });
+            self.queue
+                .schedule_at(self.queue.now(), Event::StartOver { node, start: self.nodes[node].starts });
         }
     }
 
@@ -237,7 +237,7 @@ impl Simulator<'_> {
             self.meter.count(Counter::DigestReplies);
         }
         self.attach_load(from, to, message);
-        let traffic = self.meter.traffic_of(self.agenda.now(), &self.nodes, from, to, message);
+        let traffic = self.meter.traffic_of(self.queue.now(), &self.nodes, from, to, message);
         if self.nodes.links.is_some() {
             return self.send_on_link(
                 (from, to),
@@ -245,38 +245,38 @@ impl Simulator<'_> {
                 mem::replace(message, Message::Liveness(LivenessMessage::Ping)),
             );
         }
-        let mut arrivals = self.network.send(self.agenda.now(), (from, to), message);
+        let mut arrivals = self.network.send(self.queue.now(), (from, to), message);
         let first = arrivals.next();
         let second = arrivals.next();
-        let arrivals = [first, second].map(|after| Some(self.agenda.now() + after?));
+        let arrivals = [first, second].map(|after| Some(self.queue.now() + after?));
         self.record(|recorder, snapshot| {
             recorder.record_send(snapshot, from, to, traffic, message, arrivals);
         });
         if let Some(second) = second {
-            self.agenda.schedule(
+            self.queue.schedule(
                 second,
                 Event::Deliver { from, to, traffic, delta_bytes: None, message: message.clone() },
             );
         }
         if let Some(first) = first {
             let message = mem::replace(message, Message::Liveness(LivenessMessage::Ping));
-            self.agenda.schedule(first, Event::Deliver { from, to, traffic, delta_bytes: None, message });
+            self.queue.schedule(first, Event::Deliver { from, to, traffic, delta_bytes: None, message });
         }
     }
 
     /// Records that `node` is in `state`. If that state is rare, a fault may be injected to coincide with it.
     pub fn note_state(&mut self, node: NodeIndex, state: State, peer: Option<NodeId>) {
-        let situation = situation_of(&self.nodes[node], self.agenda.now());
+        let situation = situation_of(&self.nodes[node], self.queue.now());
         let state = in_situation(state, situation);
-        if let Some(beginning) = self.meter.states.note(self.agenda.now(), state, situation) {
-            self.faults.on_beginning(&mut self.agenda, beginning, node, peer.map(NodeIndex::from_id));
+        if let Some(beginning) = self.meter.states.note(self.queue.now(), state, situation) {
+            self.faults.on_beginning(&mut self.queue, beginning, node, peer.map(NodeIndex::from_id));
         }
     }
 
     /// Counts a suspicion as false if the suspect was running, and its links to `node` were not cut, for the
     /// full duration of a request or probe.
     fn note_suspicion(&mut self, node: NodeIndex, suspect: NodeIndex) {
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         let cluster = &self.scenario.cluster;
         let since_ns = now_ns.saturating_sub(cluster.request_timeout.max(cluster.swim_interval).ns());
         let has_run = self.nodes[suspect].up_since(now_ns).is_some_and(|up_ns| up_ns <= since_ns);
@@ -288,7 +288,7 @@ impl Simulator<'_> {
     fn observe_membership(&mut self, node: NodeIndex, event: &CoreEvent) {
         match event {
             CoreEvent::RingChanged { .. } => {
-                self.nodes.update_ring(self.agenda.now(), node);
+                self.nodes.update_ring(self.queue.now(), node);
                 self.record(|recorder, snapshot| recorder.record_ring(snapshot, node));
                 self.inform(|oracle, snapshot| oracle.on_ring_changed(snapshot, node));
                 if self.oracle.is_cancelling {
@@ -297,7 +297,7 @@ impl Simulator<'_> {
             }
             CoreEvent::OldCopy { .. } => self.nodes[node].disk.is_unnoticed_copy = false,
             CoreEvent::Suspected { node: suspect } => {
-                self.meter.on_suspicion(self.agenda.now(), *suspect, &self.nodes);
+                self.meter.on_suspicion(self.queue.now(), *suspect, &self.nodes);
                 self.note_suspicion(node, NodeIndex::from_id(*suspect));
                 self.notify_link_of_suspicion((node, NodeIndex::from_id(*suspect)), true);
             }

@@ -25,7 +25,7 @@ use crate::run::verdict::promises;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::counted;
-use crate::world::agenda::Event;
+use crate::world::event_queue::Event;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -91,7 +91,7 @@ impl Simulator<'_> {
         let needs_reads = cluster.read_repair && !cluster.anti_entropy;
         let mut interval = CHECK_INTERVAL;
         if self.meter.converged_ns.is_none() && self.clients.is_quiet() && self.all_keys_agree() {
-            self.meter.converged_ns = Some(self.agenda.now());
+            self.meter.converged_ns = Some(self.queue.now());
         }
         if self.rest.has_begun() {
             self.continue_rest();
@@ -103,7 +103,7 @@ impl Simulator<'_> {
                 self.read_keys(CHECKS_PER_PASS);
             }
         } else if needs_reads
-            && self.agenda.now() + self.scenario.settle.ns() / 2 > self.time_limit_ns()
+            && self.queue.now() + self.scenario.settle.ns() / 2 > self.time_limit_ns()
             && !self.homes_agree()
         {
             // Homes that disagree would keep their reapers busy forever.
@@ -112,7 +112,7 @@ impl Simulator<'_> {
             interval += CHECK_SHIFT;
         }
         if !self.rest.is_over {
-            self.agenda.schedule(interval.as_nanos() as u64, Event::CheckConvergence);
+            self.queue.schedule(interval.as_nanos() as u64, Event::CheckConvergence);
         }
     }
 
@@ -133,7 +133,7 @@ if !self.clients.is_quiet() || !self.ledger.is_quiet() || self.is_application_bu
 waiting.push(Work::other("clients are waiting"));
 }
 if !self.operator.is_idle() { waiting.push(Work::other("operators are waiting")); }
-let in_cluster = work_in_cluster(self.scenario, &self.agenda, &self.nodes)
+let in_cluster = work_in_cluster(self.scenario, &self.queue, &self.nodes)
 .filter(|work| self.host.is_none() || work.kind != WorkKind::Expiry);
 waiting.into_iter().chain(in_cluster)
     }
@@ -148,8 +148,8 @@ waiting.into_iter().chain(in_cluster)
 
     /// Starts the rest phase. All homes must agree.
     fn begin_rest(&mut self) {
-        self.rest.began_ns = Some(self.agenda.now());
-        self.oracle.rest.on_converged(self.agenda.now());
+        self.rest.began_ns = Some(self.queue.now());
+        self.oracle.rest.on_converged(self.queue.now());
         self.continue_rest();
     }
 
@@ -160,7 +160,7 @@ waiting.into_iter().chain(in_cluster)
         // The run must not end while members are still gossiping a new cluster state.
         let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.nodes.cluster_states_agree());
         let since_ns = self.rest.began_ns.unwrap_or(0).max(self.rest.final_reads.last_ns);
-        let is_overdue = self.agenda.now() > since_ns + rest_ns + ACTIVITY_NS_MAX;
+        let is_overdue = self.queue.now() > since_ns + rest_ns + ACTIVITY_NS_MAX;
         // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped
         // one. With it, a final read may have dropped a sibling under last-write-wins, and only on the first
         // `n_val` homes.
@@ -176,8 +176,8 @@ waiting.into_iter().chain(in_cluster)
         }
         // Each key is read about twice during the phase, if the cluster is fast enough.
         self.read_keys((rest_ns / 2 / CHECK_INTERVAL.as_nanos() as u64).max(1));
-        if is_overdue || self.agenda.now() >= self.oracle.rest.last_work_ns + rest_ns {
-            self.oracle.on_rest_over(self.agenda.now(), rest_ns);
+        if is_overdue || self.queue.now() >= self.oracle.rest.last_work_ns + rest_ns {
+            self.oracle.on_rest_over(self.queue.now(), rest_ns);
             self.rest.is_over = true;
         }
     }
@@ -185,7 +185,7 @@ waiting.into_iter().chain(in_cluster)
     /// Reads `1 / checks` of the keys. Each key is always read through the same node, like a client that
     /// knows only one node.
     fn read_keys(&mut self, checks: u64) {
-        let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
+        let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
         let count = (self.clients.keys().len() as u64).div_ceil(checks).min(allowance as u64);
         let nodes = self.nodes.serving();
         // Only a get that requires all homes is certain to query and repair them.
@@ -212,7 +212,7 @@ waiting.into_iter().chain(in_cluster)
 
     /// Starts more final reads, and returns whether all keys have been read.
     fn continue_final_reads(&mut self) -> bool {
-        let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
+        let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
         let keys = self.rest.final_reads.next_keys(&self.clients, allowance);
         let nodes = if keys.is_empty() { Vec::new() } else { self.nodes.serving() };
         // If no mechanism makes the homes converge, the state of a key is only known by reading all of them.
@@ -230,18 +230,18 @@ waiting.into_iter().chain(in_cluster)
     /// Returns whether the cluster has converged, or the scenario's time limit is reached.
     pub fn is_over(&self) -> bool {
         // The rest phase has its own deadline, which can be after the time limit.
-        let is_time_up = self.agenda.stop_at_ns >= self.time_limit_ns() && !self.rest.has_begun();
-        self.rest.is_over || is_time_up || self.agenda.is_empty()
+        let is_time_up = self.queue.stop_at_ns >= self.time_limit_ns() && !self.rest.has_begun();
+        self.rest.is_over || is_time_up || self.queue.is_empty()
     }
 
     /// Returns the end time of the run, or the time at which it was stopped if it is not over.
     pub fn end_ns(&self) -> u64 {
         if self.rest.is_over {
-            self.agenda.now()
+            self.queue.now()
         } else if self.is_over() {
             self.time_limit_ns()
         } else {
-            self.agenda.stop_at_ns
+            self.queue.stop_at_ns
         }
     }
 
@@ -251,7 +251,7 @@ waiting.into_iter().chain(in_cluster)
 
     /// Sends the observers their remaining output, and checks the run.
     pub fn finish(mut self, seed: u64) -> Report {
-        self.audience.emit_last_part(&self.agenda, self.end_ns());
+        self.audience.emit_last_part(&self.queue, self.end_ns());
         self.audience.emit_results(self.scenario, seed, &self.clients, &self.faults);
         let (gets, puts) = self.clients.requests();
         let (checkpoints, mut evidence) = self.evidence();
@@ -283,8 +283,8 @@ for (reason, cases) in &findings.skipped { judgement.skip(*reason, *cases); }
             scenario: self.scenario.name.clone(),
             seed,
             flaw: self.bug.map(|bug| bug.to_string()),
-            simulated_ns: self.agenda.now(),
-            events: self.agenda.events(),
+            simulated_ns: self.queue.now(),
+            events: self.queue.events(),
             messages_sent: self.network.sent,
             gets,
             puts,
@@ -294,7 +294,7 @@ for (reason, cases) in &findings.skipped { judgement.skip(*reason, *cases); }
             acked_writes: self.checkpoints.acked_writes,
             lost_writes: self.checkpoints.lost.count,
             lost: self.checkpoints.lost.examples,
-            ..self.meter.into_report(self.agenda.now())
+            ..self.meter.into_report(self.queue.now())
         };
         report.set_counts(&counts);
         report.set_violations(&promises(self.scenario, &self.oracle));

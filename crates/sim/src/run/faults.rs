@@ -20,7 +20,7 @@ use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::{Agenda, Event, Origin};
+use crate::world::event_queue::{EventQueue, Event, Origin};
 use crate::world::nemesis::Nemesis;
 use crate::world::nemesis::coinciding::Beginning;
 
@@ -73,15 +73,15 @@ impl Faults {
         }
     }
 
-    pub fn schedule_first_events(&mut self, scenario: &Scenario, agenda: &mut Agenda) {
+    pub fn schedule_first_events(&mut self, scenario: &Scenario, queue: &mut EventQueue) {
         for (index, fault) in scenario.fault.iter().enumerate() {
-            agenda.schedule_at(fault.at().ns(), Event::Fault { index });
+            queue.schedule_at(fault.at().ns(), Event::Fault { index });
         }
         if let Some(at_ns) = self.first_draw_ns(scenario) {
-            agenda.schedule_at(at_ns, Event::NemesisFault);
+            queue.schedule_at(at_ns, Event::NemesisFault);
         }
         if scenario.may_restore_disks() {
-            agenda.schedule_at(0, Event::CopyDisks);
+            queue.schedule_at(0, Event::CopyDisks);
         }
     }
 
@@ -119,30 +119,30 @@ impl Faults {
     /// entered.
     pub fn on_beginning(
         &mut self,
-        agenda: &mut Agenda,
+        queue: &mut EventQueue,
         beginning: Beginning,
         node: NodeIndex,
         peer: Option<NodeIndex>,
     ) {
-        if agenda.is_fault_phase()
+        if queue.is_fault_phase()
             && let Some(nemesis) = &mut self.nemesis
             && let Some(delay_ns) = nemesis.delay_of_coinciding(beginning)
         {
-            agenda.schedule(delay_ns, Event::CoincidingFault { node, peer });
+            queue.schedule(delay_ns, Event::CoincidingFault { node, peer });
         }
     }
 
     fn draw_coinciding(
         &mut self,
-        agenda: &Agenda,
+        queue: &EventQueue,
         census: &Census,
         node: NodeIndex,
         peer: Option<NodeIndex>,
     ) -> Option<(Origin, Fault)> {
-        let nemesis = self.nemesis.as_mut().filter(|_| agenda.is_fault_phase())?;
+        let nemesis = self.nemesis.as_mut().filter(|_| queue.is_fault_phase())?;
         let (kind, fault) =
             nemesis.draw_coinciding(node.number(), peer.map(NodeIndex::number), &census.up, census.down)?;
-        self.drawn.push(fault.clone().struck_at(Span::from_ns(agenda.now())));
+        self.drawn.push(fault.clone().struck_at(Span::from_ns(queue.now())));
         Some((self.log.drawn(kind), fault))
     }
 

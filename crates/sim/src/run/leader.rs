@@ -11,7 +11,7 @@
 mod clients;
 mod faults;
 mod groups;
-mod judging;
+mod verdict;
 mod log;
 mod messages;
 mod nodes;
@@ -42,9 +42,9 @@ use crate::scenario::file::Scenario;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
-use crate::world::agenda::Origin;
-use crate::world::agenda::event_seeds::EventSeeds;
-use crate::world::agenda::queue::Queue;
+use crate::world::event_queue::Origin;
+use crate::world::event_queue::event_seeds::EventSeeds;
+use crate::world::event_queue::queue::Queue;
 use crate::world::network::{LinkFault, Network};
 
 const CHECK_INTERVAL_NS: u64 = 100_000_000;

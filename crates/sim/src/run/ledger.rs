@@ -26,7 +26,7 @@ use crate::streams::{Component, Stream, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::workload::AttemptFailure;
 use crate::workload::entries::{self, ENTRIES_MAX};
-use crate::world::agenda::Event;
+use crate::world::event_queue::Event;
 
 const POLL_NS: u64 = 10_000_000;
 /// The maximum wait of an owner that wants to import right after a reap.
@@ -161,7 +161,7 @@ impl Simulator<'_> {
                 _ => {}
             }
         } else if owner.sent.is_none() {
-            if !self.agenda.is_fault_phase() {
+            if !self.queue.is_fault_phase() {
                 return;
             }
             self.begin_ledger_task(index);
@@ -172,7 +172,7 @@ impl Simulator<'_> {
         } else {
             0
         };
-        self.agenda.schedule(pause_ns.max(POLL_NS), Event::Ledger { owner: index });
+        self.queue.schedule(pause_ns.max(POLL_NS), Event::Ledger { owner: index });
     }
 
     fn draw_ledger_node(&mut self, index: usize) -> Option<NodeIndex> {
@@ -186,7 +186,7 @@ impl Simulator<'_> {
         let process = &self.nodes[node];
         let Some(status) = process.status() else { return };
         let import = || {
-            let target = status.import_target(&owner.key, process.clock.read(self.agenda.now()));
+            let target = status.import_target(&owner.key, process.clock.read(self.queue.now()));
             let homes = target.homes_to_read();
             Task::Import(target, homes)
         };
@@ -196,7 +196,7 @@ impl Simulator<'_> {
                     .nodes
                     .home_states(&status.cluster().ring, &owner.key)
                     .any(|(_, held)| held.is_empty());
-                if !reaped && self.agenda.now() < until_ns {
+                if !reaped && self.queue.now() < until_ns {
                     return;
                 }
                 import()
@@ -214,7 +214,7 @@ impl Simulator<'_> {
             (_, 0..8) if owner.export.is_some() => import(),
             (_, 8..11) if owner.entries < ENTRIES_MAX => {
                 let import = import();
-                let now = process.clock.read(self.agenda.now()).wall;
+                let now = process.clock.read(self.queue.now()).wall;
                 owner.export = Some(entries::foreign_export(owner.kind, owner.entries, now));
                 owner.is_export_new = true;
                 owner.entries += 1;
@@ -360,7 +360,7 @@ impl Simulator<'_> {
                 && owner.export.is_some()
                 && owner.stream.below(2) == 0
             {
-                owner.step = Step::AwaitingReaping { until_ns: self.agenda.now() + REAPING_WAIT_NS };
+                owner.step = Step::AwaitingReaping { until_ns: self.queue.now() + REAPING_WAIT_NS };
             }
         }
     }
@@ -379,6 +379,6 @@ impl Simulator<'_> {
         let request = ClientRequest { call, request, key: owner.key.clone(), op, timeout: None };
         owner.step = step;
         owner.sent = Some((request.clone(), node, self.nodes[node].starts));
-        self.agenda.schedule(0, Event::Request { node, request: Box::new(request) });
+        self.queue.schedule(0, Event::Request { node, request: Box::new(request) });
     }
 }

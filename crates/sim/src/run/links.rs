@@ -16,7 +16,7 @@ use crate::report::Traffic;
 use crate::run::Simulator;
 use crate::scenario::counter::Counter;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::Event;
+use crate::world::event_queue::Event;
 use crate::world::network::links::{Connection, Ends, Link, LinkOracle, Tracked};
 
 /// A socket blocks writes while this many bytes are unread by the peer.
@@ -25,7 +25,7 @@ const SOCKET_BYTES_MAX: u64 = 4 << 20;
 impl Simulator<'_> {
     /// Queues a message that the core of `ends.0` has sent.
     pub(crate) fn send_on_link(&mut self, ends: Ends, traffic: Traffic, message: Message) {
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         let Some(status) = self.nodes[ends.0].status() else { return };
         let priority = Priority::of(&message, |op| status.purpose_of(op));
         let mut recorded = None;
@@ -47,7 +47,7 @@ impl Simulator<'_> {
         self.with_link(ends, |simulator, link| {
             if !is_suspected {
                 link.sender.on_peer_returned();
-            } else if link.sender.is_stalled_if_suspected(Instant(simulator.agenda.now())) {
+            } else if link.sender.is_stalled_if_suspected(Instant(simulator.queue.now())) {
                 simulator.close(link);
             }
         });
@@ -55,7 +55,7 @@ impl Simulator<'_> {
 
     /// Runs everything that is due on a link.
     pub fn on_link_event(&mut self, ends: Ends) {
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         let Some(mut link) = self.take_link(ends) else { return };
         link.wake_ns.take_if(|at| *at <= now_ns);
         self.receive(&mut link);
@@ -73,9 +73,9 @@ impl Simulator<'_> {
         for link in self.nodes.links.iter().flat_map(|links| links.by_ends.values()) {
             if let Some(sent_ns) = link.tracked().map(|tracked| tracked.sent_ns).min() {
                 let faults_ns = self.oracle.facts.queues.strained_until_ns();
-                self.network.note_time_on_link(link.ends, sent_ns..self.agenda.now(), faults_ns);
+                self.network.note_time_on_link(link.ends, sent_ns..self.queue.now(), faults_ns);
             }
-            if let Some(period) = link.time_without_connection(self.agenda.now()) {
+            if let Some(period) = link.time_without_connection(self.queue.now()) {
                 self.network.outages.on_disruption(link.ends, period);
             }
         }
@@ -84,7 +84,7 @@ impl Simulator<'_> {
     fn with_link(&mut self, ends: Ends, act: impl FnOnce(&mut Self, &mut Link)) {
         let Some(mut link) = self.take_link(ends) else { return };
         act(self, &mut link);
-        self.put_link(link, Some(self.agenda.now()));
+        self.put_link(link, Some(self.queue.now()));
     }
 
     /// Takes the link of the running process, dropping any link of an earlier process.
@@ -115,7 +115,7 @@ impl Simulator<'_> {
     /// `wake_ns`.
     fn put_link(&mut self, mut link: Box<Link>, wake_ns: Option<u64>) {
         let (from, to) = link.ends;
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         while let Some(event) = link.sender.poll_event() {
             match event {
                 LinkEvent::Report(report) => self.deliver_report((to, from), Message::Link(report)),
@@ -144,7 +144,7 @@ impl Simulator<'_> {
             && link.wake_ns.is_none_or(|scheduled| at_ns < scheduled)
         {
             link.wake_ns = Some(at_ns);
-            self.agenda.schedule_at(at_ns, Event::Link { from, to });
+            self.queue.schedule_at(at_ns, Event::Link { from, to });
         }
         self.nodes.links.as_mut().expect("the run has links").by_ends.insert(link.ends, link);
     }
@@ -152,13 +152,13 @@ impl Simulator<'_> {
     fn on_dropped(&mut self, link: &mut Link, id: MessageId, cause: DropCause) {
         if cause == DropCause::TooManyBytes {
             let queued = link.queued.values().map(|tracked| &tracked.message);
-            link.oracle.on_full_queue(self.agenda.now(), queued, &mut self.oracle.findings);
+            link.oracle.on_full_queue(self.queue.now(), queued, &mut self.oracle.findings);
         }
         if matches!(cause, DropCause::TooManyBytes | DropCause::TooManyMessages) {
             self.meter.count(Counter::QueueOverflows);
             let keys = &self.scenario.further.network;
             if keys.peer_queue_max.or(keys.peer_queue_bytes_max).is_some() {
-                self.network.outages.hinder(link.ends, self.agenda.now());
+                self.network.outages.hinder(link.ends, self.queue.now());
             }
         }
         let tracked = link.queued.remove(&id).expect("a message is dropped once");
@@ -171,12 +171,12 @@ impl Simulator<'_> {
 
     fn lose(&mut self, ends: Ends, tracked: &Tracked) {
         let faults_ns = self.oracle.facts.queues.strained_until_ns();
-        self.network.note_loss_on_link(ends, tracked.sent_ns..self.agenda.now(), faults_ns);
+        self.network.note_loss_on_link(ends, tracked.sent_ns..self.queue.now(), faults_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, ends, None));
     }
 
     fn deliver_report(&mut self, (from, to): Ends, message: Message) {
-        self.agenda.schedule(
+        self.queue.schedule(
             0,
             Event::Deliver { from, to, traffic: Traffic::FailureDetection, delta_bytes: None, message },
         );
@@ -187,13 +187,13 @@ impl Simulator<'_> {
     }
 
     fn close_undecodable(&mut self, link: &mut Link, sender: NodeIndex, error: &dyn Display) {
-        let origin = Origin { node: sender.id(), at_ns: self.agenda.now() };
+        let origin = Origin { node: sender.id(), at_ns: self.queue.now() };
         codecs::on_undecodable(origin, "a message", error, &mut self.oracle.findings);
         self.close(link);
     }
 
     fn close_with(&mut self, link: &mut Link, record: fn(&mut Sender, Instant, u64)) {
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         if let Some(connection) = link.connection.take() {
             self.meter.count(Counter::ConnectionsClosed);
             connection.written.iter().for_each(|tracked| self.lose(link.ends, tracked));
@@ -205,7 +205,7 @@ impl Simulator<'_> {
 
     fn connect(&mut self, link: &mut Link) {
         let (from, to) = link.ends;
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         if link.sender.connect_at().is_some_and(|at| at.0 <= now_ns) {
             link.sender.on_connecting();
             let delays = [(from, to), (to, from)].map(|ends| self.network.inquiry_delay(now_ns, ends));
@@ -246,7 +246,7 @@ impl Simulator<'_> {
     }
 
     fn transmit(&mut self, link: &mut Link) {
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         let Some(connection) = link.connection.as_mut() else { return };
         if !self.has_room(connection) || now_ns < connection.writable_ns || !link.sender.can_transmit() {
             return;
@@ -277,7 +277,7 @@ impl Simulator<'_> {
 
     fn receive(&mut self, link: &mut Link) {
         let (from, to) = link.ends;
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         let Some(connection) = &mut link.connection else { return };
         let process = &self.nodes[to];
         link.oracle
@@ -340,7 +340,7 @@ impl Simulator<'_> {
         delta_bytes: Option<NonZeroU32>,
         message: Message,
     ) {
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         let origin = Origin { node: from.id(), at_ns: now_ns };
         let decoded =
             codecs::check(origin, "a message", &tracked.message, Ok(message), &mut self.oracle.findings);
@@ -348,12 +348,12 @@ impl Simulator<'_> {
         let faults_ns = self.oracle.facts.queues.strained_until_ns();
         self.network.note_time_on_link((from, to), tracked.sent_ns..now_ns, faults_ns);
         self.record(|recorder, _| recorder.record_end_of_link(tracked.recorded, (from, to), Some(now_ns)));
-        self.agenda.schedule(0, Event::Deliver { from, to, traffic: tracked.traffic, delta_bytes, message });
+        self.queue.schedule(0, Event::Deliver { from, to, traffic: tracked.traffic, delta_bytes, message });
     }
 
     fn take_acknowledgements(&mut self, link: &mut Link) {
         let (from, to) = link.ends;
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         let Some(connection) = &mut link.connection else { return };
         if connection.backward.next_arrival_ns().is_some_and(|at| at <= now_ns) {
             if self.network.is_cut((to, from)) {

@@ -21,7 +21,7 @@ use crate::streams::Streams;
 use crate::trace::Recording;
 use crate::workload::Clients;
 use crate::workload::transcript::Transcript;
-use crate::world::agenda::{Agenda, Event};
+use crate::world::event_queue::{EventQueue, Event};
 use crate::world::nodes::Nodes;
 
 /// The callbacks and flags through which a caller observes a run. None of them affects its course.
@@ -126,16 +126,16 @@ impl<'a> Audience<'a> {
         }
     }
 
-    pub fn emit_last_part(&mut self, agenda: &Agenda, end_ns: u64) {
-        let recording = self.finish_recording(agenda, end_ns);
+    pub fn emit_last_part(&mut self, queue: &EventQueue, end_ns: u64) {
+        let recording = self.finish_recording(queue, end_ns);
         if let Some(on_recording) = &mut self.observers.on_recording {
             on_recording(recording);
         }
     }
 
-    pub fn finish_recording(&mut self, agenda: &Agenda, end_ns: u64) -> Recording {
+    pub fn finish_recording(&mut self, queue: &EventQueue, end_ns: u64) -> Recording {
         let Some(mut recorder) = self.recorder.take() else { return Recording::default() };
-        for (due_ns, event) in agenda.iter() {
+        for (due_ns, event) in queue.iter() {
             match event {
                 Event::Request { request, .. } => recorder.set_request_due(request.call, due_ns),
                 Event::Response { call, .. } => recorder.set_response_due(*call, due_ns),

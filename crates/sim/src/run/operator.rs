@@ -26,7 +26,7 @@ use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::share;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::{Agenda, Origin};
+use crate::world::event_queue::{EventQueue, Origin};
 use crate::world::nodes::Nodes;
 
 const RETRY_NS: u64 = 200_000_000;
@@ -46,7 +46,7 @@ pub(crate) struct Operator {
 pub(crate) struct Console<'a> {
     scenario: &'a Scenario,
     nodes: &'a Nodes,
-    agenda: &'a mut Agenda,
+    queue: &'a mut EventQueue,
     calls: &'a mut Calls,
     fault_log: &'a mut FaultLog,
     meter: &'a mut Meter,
@@ -123,7 +123,7 @@ impl Simulator<'_> {
         if change.is_forced() {
             self.destroy(node);
         }
-        self.operator.add_membership_task(&mut self.agenda, node, change, origin, counter);
+        self.operator.add_membership_task(&mut self.queue, node, change, origin, counter);
         Err("the cluster never accepted the change")
     }
 
@@ -183,8 +183,8 @@ impl Simulator<'_> {
     }
 
     fn console(&mut self) -> (&mut Operator, Console<'_>) {
-        let Self { operator, scenario, nodes, agenda, calls, faults, meter, .. } = self;
-        (operator, Console { scenario, nodes, agenda, calls, fault_log: &mut faults.log, meter })
+        let Self { operator, scenario, nodes, queue, calls, faults, meter, .. } = self;
+        (operator, Console { scenario, nodes, queue, calls, fault_log: &mut faults.log, meter })
     }
 }
 

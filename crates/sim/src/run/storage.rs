@@ -15,8 +15,8 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::streams::Draws;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::event_seeds::{DiskWork, Subject};
-use crate::world::agenda::{Agenda, Event};
+use crate::world::event_queue::event_seeds::{DiskWork, Subject};
+use crate::world::event_queue::{EventQueue, Event};
 use crate::world::disk::device::{Job, latency_of, work};
 use crate::world::disk::errors::ErrorRate;
 
@@ -29,8 +29,8 @@ impl Simulator<'_> {
     #[inline(always)]
     pub fn submit(&mut self, node: NodeIndex, request: StorageRequest) {
         let is_counted = matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. })
-            && self.agenda.is_fault_phase()
-            && self.clients.is_measuring(self.agenda.now());
+            && self.queue.is_fault_phase()
+            && self.clients.is_measuring(self.queue.now());
         self.nodes[node].disk_requests += u64::from(is_counted);
         if let StorageOp::Apply { .. } = request.op {
             self.nodes[node].queued_updates.push_back(request.ticket);
@@ -39,12 +39,12 @@ impl Simulator<'_> {
             self.nodes[node].device.enqueue(request);
             return self.start_next_job(node);
         }
-        let mut draws = storage_draws(&mut self.agenda, node, &request.op);
+        let mut draws = storage_draws(&mut self.queue, node, &request.op);
         let took = latency_of(&self.scenario.disk, &request.op).sample(&mut draws);
         let is_update = matches!(request.op, StorageOp::Apply { .. });
-        let begins_ns = self.agenda.now().max(if is_update { self.nodes[node].disk_free_at } else { 0 });
+        let begins_ns = self.queue.now().max(if is_update { self.nodes[node].disk_free_at } else { 0 });
         let took = self.disk_speeds.took_ns(node.number(), begins_ns, took);
-        self.oracle.facts.on_disk_work(self.agenda.now(), node, Some(&request.op), took);
+        self.oracle.facts.on_disk_work(self.queue.now(), node, Some(&request.op), took);
         let process = &mut self.nodes[node];
         if let StorageOp::Read { .. } = request.op {
             process.read_took_ns = took;
@@ -58,7 +58,7 @@ impl Simulator<'_> {
         if is_update {
             process.disk_free_at = at;
         }
-        self.agenda.schedule_at(at, Event::Storage { node, start: process.starts, request });
+        self.queue.schedule_at(at, Event::Storage { node, start: process.starts, request });
     }
 
     pub fn on_storage(&mut self, node: NodeIndex, start: u32, request: StorageRequest) {
@@ -67,7 +67,7 @@ impl Simulator<'_> {
             return;
         }
         let StorageRequest { ticket, op } = request;
-        self.oracle.facts.queues.on_completed(self.agenda.now(), node, ticket);
+        self.oracle.facts.queues.on_completed(self.queue.now(), node, ticket);
         if matches!(op, StorageOp::Apply { .. }) && process.take_update(ticket, 0).is_none() {
             return self.finish_job(node);
         }
@@ -85,7 +85,7 @@ impl Simulator<'_> {
             },
             // An application's values may keep expiring for days, so their homes would never agree. Reads
             // still hide them.
-            StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.agenda.is_fault_phase() => {
+            StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.queue.is_fault_phase() => {
                 self.nodes[node].disk.execute(
                     ticket,
                     StorageOp::ScanExpired { now: WallTime(0), stamped_by: WallTime(0), limit },
@@ -99,7 +99,7 @@ impl Simulator<'_> {
         | StorageCompletion::Saved { result: Err(error), .. } = completion
             && (fails || error == StorageError::Corrupt)
         {
-            self.oracle.facts.on_disk_fault(node, self.agenda.now(), self.agenda.now());
+            self.oracle.facts.on_disk_fault(node, self.queue.now(), self.queue.now());
         }
         self.finish_job(node);
         self.report_own_load(node);
@@ -111,7 +111,7 @@ impl Simulator<'_> {
     pub fn cancel_update(&mut self, node: NodeIndex, start: u32, ticket: Ticket) {
         let process = &mut self.nodes[node];
         if process.starts == start && process.take_update(ticket, 1).is_some() {
-            self.oracle.facts.queues.on_completed(self.agenda.now(), node, ticket);
+            self.oracle.facts.queues.on_completed(self.queue.now(), node, ticket);
             let result = Err(StorageError::Failed);
             self.handle(node, Input::Storage(StorageCompletion::Applied { ticket, result }));
         }
@@ -119,8 +119,8 @@ impl Simulator<'_> {
 
     /// Decides whether a disk operation fails, and counts it if so.
     fn fails(&mut self, node: NodeIndex, (rate, counter): (ErrorRate, Counter), subject: Subject) -> bool {
-        let fails = self.agenda.now() < rate.until_ns
-            && self.agenda.disk_draws(node, DiskWork::Fail, subject).below(rate.one_in.into()) == 0;
+        let fails = self.queue.now() < rate.until_ns
+            && self.queue.disk_draws(node, DiskWork::Fail, subject).below(rate.one_in.into()) == 0;
         if let Some(origin) = rate.origin.filter(|_| fails) {
             self.meter.count(counter);
             self.faults.log.note(origin, Ok(()));
@@ -140,7 +140,7 @@ impl Simulator<'_> {
         let result = disk.try_apply(ticket, key, update).inspect_err(|error| {
             if *error == StorageError::Failed {
                 self.meter.count(Counter::RecordsTooLarge);
-                self.oracle.facts.note(self.agenda.now(), key, KeyFact::TooLarge);
+                self.oracle.facts.note(self.queue.now(), key, KeyFact::TooLarge);
             }
         })?;
         if let Ok(change) = &result {
@@ -149,7 +149,7 @@ impl Simulator<'_> {
             }
             self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));
             self.checkpoints.note_stored_state(
-                self.agenda.now(),
+                self.queue.now(),
                 &self.clients,
                 &mut self.oracle,
                 node,
@@ -159,7 +159,7 @@ impl Simulator<'_> {
         } else if let Some(write) = update.write()
             && is_too_large(&self.scenario.cluster, &self.nodes[node].disk, key, update)
         {
-            self.oracle.facts.too_large.insert(write.request, self.agenda.now());
+            self.oracle.facts.too_large.insert(write.request, self.queue.now());
         }
         self.record(|recorder, snapshot| {
             recorder.record_update(snapshot, node, key, &before, update, &result);
@@ -175,14 +175,14 @@ impl Simulator<'_> {
         }
         if self.write_batch(node) {
             let start = self.nodes[node].starts;
-            let took = self.scenario.disk.sync.sample(&mut self.agenda.disk_draws(
+            let took = self.scenario.disk.sync.sample(&mut self.queue.disk_draws(
                 node,
                 DiskWork::Sync,
                 Subject::NONE,
             ));
-            let took = self.disk_speeds.took_ns(node.number(), self.agenda.now(), took);
-            self.oracle.facts.on_disk_work(self.agenda.now(), node, None, took);
-            self.agenda.schedule(took, Event::Synced { node, start });
+            let took = self.disk_speeds.took_ns(node.number(), self.queue.now(), took);
+            self.oracle.facts.on_disk_work(self.queue.now(), node, None, took);
+            self.queue.schedule(took, Event::Synced { node, start });
         }
     }
 
@@ -243,7 +243,7 @@ impl Simulator<'_> {
                 }
                 Job::Request(request) => {
                     let (accesses, records, bytes) = work(&self.nodes[node].disk, &request.op);
-                    let mut draws = storage_draws(&mut self.agenda, node, &request.op);
+                    let mut draws = storage_draws(&mut self.queue, node, &request.op);
                     let latency = latency_of(disk_spec, &request.op);
                     let waits: u64 = (0..accesses).map(|_| latency.sample(&mut draws)).sum();
                     let took = waits + records as u64 * spec.scanned.ns() + bytes * spec.kib.ns() / 1_024;
@@ -253,25 +253,25 @@ impl Simulator<'_> {
                     if !self.write_batch(node) {
                         continue;
                     }
-                    let mut draws = self.agenda.disk_draws(node, DiskWork::Sync, Subject::NONE);
+                    let mut draws = self.queue.disk_draws(node, DiskWork::Sync, Subject::NONE);
                     (disk_spec.sync.sample(&mut draws), Event::Synced { node, start })
                 }
             };
-            let took = self.disk_speeds.took_ns(node.number(), self.agenda.now(), took);
+            let took = self.disk_speeds.took_ns(node.number(), self.queue.now(), took);
             let op = if let Event::Storage { request, .. } = &event { Some(&request.op) } else { None };
-            self.oracle.facts.on_disk_work(self.agenda.now(), node, op, took);
+            self.oracle.facts.on_disk_work(self.queue.now(), node, op, took);
             if let Some(StorageOp::Read { .. }) = op {
                 self.nodes[node].read_took_ns = took;
             }
             self.nodes[node].device.is_busy = true;
-            self.agenda.schedule(took, event);
+            self.queue.schedule(took, event);
         }
     }
 }
 
-fn storage_draws(agenda: &mut Agenda, node: NodeIndex, op: &StorageOp) -> Draws {
+fn storage_draws(queue: &mut EventQueue, node: NodeIndex, op: &StorageOp) -> Draws {
     let (work, subject) = classify(op);
-    agenda.disk_draws(node, work, subject)
+    queue.disk_draws(node, work, subject)
 }
 
 /// Classifies `op`, for deriving its random numbers.

@@ -21,7 +21,7 @@ use crate::scenario::file::Scenario;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
-use crate::world::agenda::Agenda;
+use crate::world::event_queue::EventQueue;
 use crate::world::network::{LinkFault, Network};
 use crate::world::nodes::Nodes;
 
@@ -29,7 +29,7 @@ use crate::world::nodes::Nodes;
 /// schedule an event or change a node.
 pub(crate) struct Evidence<'a> {
     pub scenario: &'a Scenario,
-    pub agenda: &'a Agenda,
+    pub queue: &'a EventQueue,
     pub nodes: &'a Nodes,
     pub faults: &'a Faults,
     pub network: &'a mut Network,
@@ -65,7 +65,7 @@ impl Evidence<'_> {
         }
         self.meter.set_counts(self.clients.counts().clone());
         let ring = self.nodes.latest_ring();
-        let snapshot = self.nodes.snapshot(self.agenda, self.clients.truth(), self.network);
+        let snapshot = self.nodes.snapshot(self.queue, self.clients.truth(), self.network);
         let shared = self.oracle.ledger.shared_states(&snapshot);
         self.oracle.check_change_logs(shared.iter(), &self.faults.undone_periods());
         self.oracle.finish(&snapshot, &ring, &history, &copies, &verdict);
@@ -74,7 +74,7 @@ impl Evidence<'_> {
 
     pub(crate) fn note_lost(&mut self, lost: &[LostWrite]) {
         let key_of = |write| Some(self.clients.keys()[self.clients.truth().key_of(write)?].clone());
-        self.oracle.note_lost(self.agenda.now(), lost, key_of);
+        self.oracle.note_lost(self.queue.now(), lost, key_of);
     }
 
     /// Returns everything the oracles found, plus sample requests that can explain a missed expectation.
@@ -208,11 +208,11 @@ Copy { node, versions: writes.collect() }
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();
-        let internals = observations.internals.insert(self.oracle.facts.internals(self.agenda.now()));
+        let internals = observations.internals.insert(self.oracle.facts.internals(self.queue.now()));
         let recounted = self.oracle.data_types.recounted.iter();
         internals.recounted = recounted.filter_map(|request| self.clients.log.change_of(*request)).collect();
         internals.message_times = self.network.outages.times.clone();
-        observations.outages = self.oracle.node_outages.until(self.agenda.now());
+        observations.outages = self.oracle.node_outages.until(self.queue.now());
         observations.outages.extend(self.network.outages.iter().map(|outage| Outage {
             part: Part::Link(outage.link.0.number(), outage.link.1.number()),
             period: outage.from_ns..=outage.until_ns,
@@ -251,7 +251,7 @@ Copy { node, versions: writes.collect() }
         let mut observations = self.observations();
         for (key, state) in states {
             let histories =
-                self.clients.log.histories_ending_with(self.clients.truth(), *key, self.agenda.now(), state);
+                self.clients.log.histories_ending_with(self.clients.truth(), *key, self.queue.now(), state);
             observations.keys.extend(histories.into_iter().map(|history| self.with_kind(*key, history)));
         }
         judge_guarantees(&observations)

@@ -9,7 +9,7 @@ use cartwheel_core::{Key, Status};
 
 use crate::util::node_index::NodeIndex;
 use crate::workload::{Truth, WriteSet};
-use crate::world::agenda::Agenda;
+use crate::world::event_queue::EventQueue;
 use crate::world::disk::Disk;
 use crate::world::network::Network;
 use crate::world::network::links::Links;
@@ -30,7 +30,7 @@ pub(crate) struct ClusterSnapshot<'a> {
     pub truth: &'a Truth,
     pub processes: &'a [Process],
     pub network: &'a Network,
-    pub agenda: &'a Agenda,
+    pub queue: &'a EventQueue,
     pub links: Option<&'a Links>,
 }
 

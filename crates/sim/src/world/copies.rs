@@ -8,7 +8,7 @@ use cartwheel_core::version::Siblings;
 
 use super::cluster_snapshot::ClusterSnapshot;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::Event;
+use crate::world::event_queue::Event;
 
 /// The content of a message, or of an update queued for a disk.
 pub(crate) enum Payload<'a> {
@@ -49,7 +49,7 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns everything in the network or in a disk queue, in no particular order.
     pub fn payloads(&self) -> impl Iterator<Item = Payload<'a>> + use<'a> {
-        let scheduled = self.agenda.iter().filter_map(|(_, event)| match event {
+        let scheduled = self.queue.iter().filter_map(|(_, event)| match event {
             Event::Request { request, .. } => Some(Payload::Request(request.request)),
             Event::Deliver { message, .. } => Payload::of_message(message),
             Event::Storage { request, .. } => Payload::of_storage(request),

@@ -23,7 +23,7 @@ use crate::scenario::file::Scenario;
 use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
+use crate::world::event_queue::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 
 /// All links between nodes. Each message has its own latency, so a link can reorder messages unless the
 /// scenario sets `network.ordered`.

@@ -14,7 +14,7 @@ use cartwheel_core::version::Siblings;
 
 use self::names::Names;
 use self::process::Process;
-use super::agenda::{Agenda, Event};
+use super::event_queue::{EventQueue, Event};
 use super::network::Network;
 use super::network::links::Links;
 use crate::scenario::file::Scenario;
@@ -82,13 +82,13 @@ impl Nodes {
 
     pub fn snapshot<'a>(
         &'a self,
-        agenda: &'a Agenda,
+        queue: &'a EventQueue,
         truth: &'a Truth,
         network: &'a Network,
     ) -> ClusterSnapshot<'a> {
         ClusterSnapshot {
-            at_ns: agenda.now(),
-            agenda,
+            at_ns: queue.now(),
+            queue,
             links: self.links.as_ref(),
             rings: &self.rings,
             n: self.rings.n,
@@ -196,17 +196,17 @@ impl Nodes {
     }
 
     /// Schedules a timer event for the node's next timeout, unless an earlier one is already scheduled.
-    pub(crate) fn schedule_timer(&mut self, agenda: &mut Agenda, node: NodeIndex) {
+    pub(crate) fn schedule_timer(&mut self, queue: &mut EventQueue, node: NodeIndex) {
         let process = &mut self[node];
         let Some(wanted) = process.node.as_ref().and_then(Node::next_timeout) else { return };
         // Suspending a machine can only delay its timeouts, so the scheduled event is still early enough.
         if process.timer_for.replace(wanted) == Some(wanted) {
             return;
         }
-        let at = process.clock.true_time_of(wanted).max(agenda.now());
+        let at = process.clock.true_time_of(wanted).max(queue.now());
         if process.timer_at.is_none_or(|scheduled| at < scheduled) {
             process.timer_at = Some(at);
-            agenda.schedule_at(at, Event::Timer { node, start: process.starts });
+            queue.schedule_at(at, Event::Timer { node, start: process.starts });
         }
     }
 

@@ -23,8 +23,8 @@ pub use crate::workload::AttemptFailure;
 pub use crate::workload::application::AppInput;
 pub use crate::workload::application::Ticket;
 use crate::workload::{AppAttempt, OutgoingRequest};
-use crate::world::agenda::Event;
-use crate::world::agenda::event_seeds::{EventPlace, Subject};
+use crate::world::event_queue::Event;
+use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 use crate::world::clock::EPOCH_US;
 
 /// The true wall-clock time at the start of every run, in nanoseconds since 1970.
@@ -122,11 +122,11 @@ pub struct Cluster<'s, 'a>(&'s mut Simulator<'a>);
 
 impl Cluster<'_, '_> {
     pub fn now_ns(&self) -> u64 {
-        self.0.agenda.now()
+        self.0.queue.now()
     }
 
     pub fn may_begin_visits(&self) -> bool {
-        self.0.agenda.is_fault_phase()
+        self.0.queue.is_fault_phase()
     }
 
     /// Returns `None` while the node is down.
@@ -151,7 +151,7 @@ impl Cluster<'_, '_> {
 
     /// Schedules a client's next visit.
     pub fn resume(&mut self, client: usize) {
-        let now = self.0.agenda.now();
+        let now = self.0.queue.now();
         let simulator = &mut *self.0;
         let pause = if simulator.scenario.app_visit.is_empty() {
             let Some(pause) = simulator.clients.draw_pause(client, now) else { return };
@@ -162,7 +162,7 @@ impl Cluster<'_, '_> {
             };
             visit.at.ns().saturating_sub(now)
         };
-        simulator.agenda.schedule(pause, Event::Visit { client });
+        simulator.queue.schedule(pause, Event::Visit { client });
     }
 
     pub fn count_visit(&mut self, has_succeeded: bool) {
@@ -176,10 +176,10 @@ impl Cluster<'_, '_> {
     /// Pauses all nodes, so that the time until `until_ns` passes without their background events.
     #[doc(hidden)]
     pub fn pause_until(&mut self, until_ns: u64) {
-        let Simulator { nodes, oracle, agenda, .. } = &mut *self.0;
+        let Simulator { nodes, oracle, queue, .. } = &mut *self.0;
         for node in nodes.indexes() {
             nodes[node].downtime.paused_until_ns = until_ns;
-            oracle.node_outages.on_pause(agenda.now(), node, until_ns);
+            oracle.node_outages.on_pause(queue.now(), node, until_ns);
         }
     }
 
@@ -204,13 +204,13 @@ impl Cluster<'_, '_> {
         if simulator.network.cuts_off(client, node).contains(&true) {
             return Link::Cut;
         }
-        let seed = simulator.agenda.seed(EventPlace::Request { node }, Subject::number(0));
+        let seed = simulator.queue.seed(EventPlace::Request { node }, Subject::number(0));
         let mut draws = seed.draws();
 let round_trip_ns = simulator.network.request_latency_ns(client, node, &mut draws) + simulator.network.response_latency_ns(client, node, &mut draws);
         let process = &simulator.nodes[node];
         match process.node {
             Some(_) => Link::Open(
-                round_trip_ns + process.downtime.paused_until_ns.saturating_sub(simulator.agenda.now()),
+                round_trip_ns + process.downtime.paused_until_ns.saturating_sub(simulator.queue.now()),
             ),
             None => Link::Refused(round_trip_ns),
         }
@@ -228,7 +228,7 @@ let round_trip_ns = simulator.network.request_latency_ns(client, node, &mut draw
         let timeout =
             timeout.map(|duration| Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)));
         let sent = OutgoingRequest { node: node as usize, request, key, op, crash_after: None, timeout };
-        let attempt = simulator.clients.begin_application_attempt(client, simulator.agenda.now(), sent);
+        let attempt = simulator.clients.begin_application_attempt(client, simulator.queue.now(), sent);
         let call = simulator.send_request(client, attempt.request.clone());
         simulator.host().attempts.insert(call, (ticket, attempt));
         call
@@ -299,11 +299,11 @@ impl<'a> Simulator<'a> {
     }
 
     pub fn notify_application(&mut self, after_ns: u64, input: AppInput) {
-        self.agenda.schedule(after_ns, Event::Application(Box::new(input)));
+        self.queue.schedule(after_ns, Event::Application(Box::new(input)));
     }
 
     pub fn run_application(&mut self, input: AppInput) {
-        self.host().last_input_ns = self.agenda.now();
+        self.host().last_input_ns = self.queue.now();
         let application =
             self.host().application.take().expect("the application is not handling another input");
         application.handle(&mut Cluster(self), input);
@@ -335,7 +335,7 @@ impl<'a> Simulator<'a> {
     }
 
     pub fn begin_application_visit(&mut self, client: usize) {
-        let at = Span::from_ns(self.agenda.now());
+        let at = Span::from_ns(self.queue.now());
         let listed = self.host().listed.get_mut(&client).and_then(Vec::pop);
         let visit = listed.map(|visit| AppVisit { at, ..visit }).unwrap_or_else(|| {
             let drawn = self.clients.draw(client);
@@ -381,9 +381,9 @@ impl<'a> Simulator<'a> {
             _ => None,
         };
         if result.is_ok() {
-            self.meter.timeline.record_request(self.agenda.now(), self.agenda.now() - attempt.began_ns);
+            self.meter.timeline.record_request(self.queue.now(), self.queue.now() - attempt.began_ns);
         }
-        self.clients.end_application_attempt(attempt, self.agenda.now(), result.as_ref(), failure);
+        self.clients.end_application_attempt(attempt, self.queue.now(), result.as_ref(), failure);
         self.measure_finished_request();
         self.notify_application(0, AppInput::Executed(ticket, result));
     }
@@ -396,7 +396,7 @@ impl<'a> Simulator<'a> {
             entries.extend(part.entries.iter().cloned());
             if !part.is_last {
                 host.entries.insert(call, entries);
-                return self.agenda.schedule(0, Event::ContinueListing { node, start, call });
+                return self.queue.schedule(0, Event::ContinueListing { node, start, call });
             }
         }
         host.calls.remove(&call);

@@ -13,8 +13,8 @@ use super::listings::Listings;
 use crate::scenario::Span;
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::event_seeds::EventSeed;
-use crate::world::agenda::{Agenda, Event};
+use crate::world::event_queue::event_seeds::EventSeed;
+use crate::world::event_queue::{EventQueue, Event};
 
 /// How long a client waits beyond its request's timeout, so that the node can report the timeout itself.
 const RESPONSE_TIME_NS: u64 = 100_000_000;
@@ -81,9 +81,9 @@ impl Calls {
     }
 
     /// Schedules the timeouts of pending calls to `node`, which has just been paused.
-    pub fn schedule_timeouts(&mut self, agenda: &mut Agenda, node: NodeIndex) {
+    pub fn schedule_timeouts(&mut self, queue: &mut EventQueue, node: NodeIndex) {
         for (call, Call { expires_ns, .. }) in self.running.iter().filter(|(_, call)| call.node == node) {
-            agenda.schedule_at((*expires_ns).max(agenda.now()), Event::ClientTimeout { call: *call });
+            queue.schedule_at((*expires_ns).max(queue.now()), Event::ClientTimeout { call: *call });
         }
     }
 }

@@ -30,13 +30,13 @@ impl Simulator<'_> {
         };
         for home in ring.read_homes(ring.partition(request.key.token()), needs.n) {
             for access in accesses {
-                self.oracle.facts.queues.on_demand(self.agenda.now(), NodeIndex::from_id(*home), *access);
+                self.oracle.facts.queues.on_demand(self.queue.now(), NodeIndex::from_id(*home), *access);
             }
         }
         if self.nodes.links.is_some() {
             let states = self.nodes.home_states(ring, &request.key);
             let bytes = states.map(|(_, state)| bytes_to_transfer(request, state)).max();
-            self.network.note_demand(self.agenda.now(), bytes.unwrap_or(0));
+            self.network.note_demand(self.queue.now(), bytes.unwrap_or(0));
         }
         if let Some(call) = self.calls.get_mut(request.call) {
             call.needs = Some(needs);
@@ -73,7 +73,7 @@ impl Simulator<'_> {
         if shows_load {
             let facts =
                 Violation::default().key(&call.key).client(call.client as u32 + 1).node(call.node.number());
-            self.oracle.facts.service.log.last_failure = Some(facts.at_ns(self.agenda.now()));
+            self.oracle.facts.service.log.last_failure = Some(facts.at_ns(self.queue.now()));
             self.oracle.facts.service.count(call.sent_ns, Err(()));
         }
     }
@@ -192,7 +192,7 @@ impl Simulator<'_> {
         let witnesses = self.select(|node| may_answer(node) && is_witness(node));
         let may_fill = |node| self.nodes[call.node].config.fallbacks_fill_reads || is_home(node);
         let fillers = self.select(|node| may_fill(node) && may_answer(node) && may_lack_key(node));
-        let attempt = Attempt { node: call.node.number(), began_ns: *sent_ns, ended_ns: self.agenda.now(), outcome: Outcome::Refused, failure: Some(Box::new(failure)) };
+        let attempt = Attempt { node: call.node.number(), began_ns: *sent_ns, ended_ns: self.queue.now(), outcome: Outcome::Refused, failure: Some(Box::new(failure)) };
         let mut get = FailedGet::new(key.to_string(), attempt);
         get.witnesses = witnesses;
         get.fillers = fillers;

@@ -17,7 +17,7 @@ use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
 use crate::workload::entries::PREFIX;
-use crate::world::agenda::{Agenda, Event};
+use crate::world::event_queue::{EventQueue, Event};
 use crate::world::nodes::Nodes;
 
 /// How long a client takes to process one part of a listing.
@@ -72,7 +72,7 @@ impl Listings {
         Some(ListingRequest { call, op: ListingOp::Begin(Box::new(listing)) })
     }
 
-    pub fn on_reply(&mut self, agenda: &mut Agenda, meter: &mut Meter, reply: &ListingReply) {
+    pub fn on_reply(&mut self, queue: &mut EventQueue, meter: &mut Meter, reply: &ListingReply) {
         let Some((node, start)) = self.running.get(&reply.call).copied() else { return };
         if let (Some(round), Ok(part)) = (&mut self.final_round, &reply.result)
             && round.call == Some(reply.call)
@@ -86,7 +86,7 @@ impl Listings {
         }
         match &reply.result {
             Ok(Part { is_last: false, .. }) => {
-                agenda.schedule(PART_NS, Event::ContinueListing { node, start, call: reply.call });
+                queue.schedule(PART_NS, Event::ContinueListing { node, start, call: reply.call });
                 return;
             }
             Ok(_) => meter.count(Counter::Listings),

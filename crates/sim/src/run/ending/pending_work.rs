@@ -14,7 +14,7 @@ use self::WorkKind::{Expiry, Other, Storage};
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{counted, seconds};
-use crate::world::agenda::{Agenda, Event};
+use crate::world::event_queue::{EventQueue, Event};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;
 
@@ -34,19 +34,19 @@ pub fn other(description: impl Into<String>) -> Self { Self { kind: WorkKind::Ot
 }
 
 /// Describes the pending work lazily, because most callers only ask whether there is any.
-pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = Work> { let existing = nodes.indexed().filter(|(process, _)| process.exists);
-    let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, agenda, nodes, process, node));
+pub fn work_in_cluster(scenario: &Scenario, queue: &EventQueue, nodes: &Nodes) -> impl Iterator<Item = Work> { let existing = nodes.indexed().filter(|(process, _)| process.exists);
+    let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, queue, nodes, process, node));
     // This check comes last, because it is the slowest.
     let disagree = iter::once_with(|| nodes.cluster_states_agree())
         .filter(|agree| !agree)
         .map(|_| "nodes disagree on the cluster's state".to_owned());
-    of_nodes.chain(changes_in_flight(agenda, nodes).chain(disagree).map(Work::other))
+    of_nodes.chain(changes_in_flight(queue, nodes).chain(disagree).map(Work::other))
 }
 
 /// Describes the in-flight messages that can still change data or membership. Their senders may have long
 /// forgotten them.
-fn changes_in_flight(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
-    let scheduled = agenda.iter().filter_map(|(due_ns, event)| {
+fn changes_in_flight(queue: &EventQueue, nodes: &Nodes) -> impl Iterator<Item = String> {
+    let scheduled = queue.iter().filter_map(|(due_ns, event)| {
         let (what, to) = match event {
             Event::Request { node, .. } => ("a client's request", *node),
             Event::Deliver { from, to, message, .. } => (change_in(nodes, *from, *to, message)?, *to),
@@ -91,13 +91,13 @@ fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
 /// reason to doubt the time may assign a later expiry.
 fn wall_time_near_deadline(
     scenario: &Scenario,
-    agenda: &Agenda,
+    queue: &EventQueue,
     nodes: &Nodes,
     process: &Process,
 ) -> WallTime {
     let remaining = nodes.iter().filter(|other| !other.is_gone());
     let settle_ns = scenario.settle.ns();
-    let end_ns = scenario.duration.ns().saturating_add(settle_ns - settle_ns / 8).max(agenda.now());
+    let end_ns = scenario.duration.ns().saturating_add(settle_ns - settle_ns / 8).max(queue.now());
     if !process.config.compares_clocks {
         return process.clock.read(end_ns).wall;
     }
@@ -108,7 +108,7 @@ fn wall_time_near_deadline(
 
 fn work_of(
     scenario: &Scenario,
-    agenda: &Agenda,
+    queue: &EventQueue,
     nodes: &Nodes,
     process: &Process,
     node: NodeIndex,
@@ -122,7 +122,7 @@ let Some(status) = process.status() else { return vec![Work::other(format!("{nod
         let is_brief = |retention| retention <= scenario.settle.duration() / 8;
         let awaits_retained = reaps && process.config.tombstone_retention.is_some_and(is_brief);
         let will_expire = process.config.expiry_interval.is_some() && !process.is_gone() && {
-let end = wall_time_near_deadline(scenario, agenda, nodes, process);
+let end = wall_time_near_deadline(scenario, queue, nodes, process);
 let retention = process.config.tombstone_retention.unwrap_or_default();
 let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
 process.disk.scan_expired(end, stamped_by, u32::MAX).records.iter().any(|(key, state)| {

@@ -15,7 +15,7 @@ use cartwheel_core::time::Instant;
 use super::fault_log::Strike;
 use crate::scenario::Span;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::{Agenda, CopyEvent, Event};
+use crate::world::event_queue::{EventQueue, CopyEvent, Event};
 use crate::world::disk::Disk;
 use crate::world::network::Network;
 use crate::world::nodes::Nodes;
@@ -56,23 +56,23 @@ impl CopyProcesses {
     /// Starts a copy process for `node` on a disk copy that is at least `back` old, if there is one.
     pub fn start(
         &mut self,
-        agenda: &mut Agenda,
+        queue: &mut EventQueue,
         nodes: &Nodes,
         node: NodeIndex,
         lasts: Span,
         back: Span,
     ) -> Strike {
         let process = &nodes[node];
-        let Some(mut disk) = process.copy_of(agenda.now().saturating_sub(back.ns())) else {
+        let Some(mut disk) = process.copy_of(queue.now().saturating_sub(back.ns())) else {
             return Err("the disk had not been copied yet");
         };
         if process.node.is_none() || self.by_node.contains_key(&node) {
             return Err("the node was down, or a copy of it was already running");
         }
-        let seed = nodes.boot_seed_of_copy(agenda.now(), node);
+        let seed = nodes.boot_seed_of_copy(queue.now(), node);
         let config = process.config.clone();
         let boot = disk.next_boot(seed);
-        let now = process.clock.read(agenda.now());
+        let now = process.clock.read(queue.now());
         let commits = disk.log.known_synced();
         let mut outbox = Outbox::new();
         let damage = disk.gaps.as_ref().map(|gaps| Input::Storage(gaps.report()));
@@ -80,10 +80,10 @@ impl CopyProcesses {
         self.started += 1;
         let start = self.started;
         self.by_node.insert(node, CopyProcess { node: core, disk, start, original: None });
-        self.execute_outputs(agenda, nodes, node, outbox);
-        self.handle(agenda, nodes, node, Input::Storage(StorageCompletion::Holds { commits }));
-        damage.into_iter().for_each(|damage| self.handle(agenda, nodes, node, damage));
-        agenda.schedule(lasts.ns(), Event::Copy { of: node, start, event: CopyEvent::Stop });
+        self.execute_outputs(queue, nodes, node, outbox);
+        self.handle(queue, nodes, node, Input::Storage(StorageCompletion::Holds { commits }));
+        damage.into_iter().for_each(|damage| self.handle(queue, nodes, node, damage));
+        queue.schedule(lasts.ns(), Event::Copy { of: node, start, event: CopyEvent::Stop });
         Ok(())
     }
 
@@ -91,12 +91,12 @@ impl CopyProcesses {
         self.by_node.get(&of).is_some_and(|copy| copy.start == start)
     }
 
-    pub fn on_timer(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex) {
-        let now = nodes[of].clock.read(agenda.now()).monotonic;
+    pub fn on_timer(&mut self, queue: &mut EventQueue, nodes: &Nodes, of: NodeIndex) {
+        let now = nodes[of].clock.read(queue.now()).monotonic;
         if self.by_node.get(&of).and_then(|copy| copy.node.next_timeout()).is_some_and(|due| due <= now) {
-            self.handle(agenda, nodes, of, Input::Timeout);
+            self.handle(queue, nodes, of, Input::Timeout);
         } else {
-            self.schedule_timer(agenda, nodes, of);
+            self.schedule_timer(queue, nodes, of);
         }
     }
 
@@ -150,14 +150,14 @@ impl CopyProcesses {
 
     pub fn on_rejection(
         &mut self,
-        agenda: &mut Agenda,
+        queue: &mut EventQueue,
         nodes: &Nodes,
         of: NodeIndex,
         peer: NodeIndex,
         reply: MembershipMessage,
     ) {
-        self.handle(agenda, nodes, of, Input::Peer { from: peer.id(), message: Message::Membership(reply) });
-        self.schedule_connection(agenda, of, peer, RECONNECT_NS);
+        self.handle(queue, nodes, of, Input::Peer { from: peer.id(), message: Message::Membership(reply) });
+        self.schedule_connection(queue, of, peer, RECONNECT_NS);
     }
 
     /// Records that `to` received a message from `from`, if `from` has a copy process.
@@ -171,18 +171,18 @@ impl CopyProcesses {
         }
     }
 
-    fn handle(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex, input: Input) {
-        let now = nodes[of].clock.read(agenda.now());
+    fn handle(&mut self, queue: &mut EventQueue, nodes: &Nodes, of: NodeIndex, input: Input) {
+        let now = nodes[of].clock.read(queue.now());
         let Some(copy) = self.by_node.get_mut(&of) else { return };
         let mut outbox = Outbox::new();
         copy.node.handle(now, input, &mut outbox);
         copy.node.check_invariants();
-        self.execute_outputs(agenda, nodes, of, outbox);
+        self.execute_outputs(queue, nodes, of, outbox);
     }
 
     /// Executes the outputs of a copy process. Messages only trigger connections, and storage requests never
     /// complete.
-    fn execute_outputs(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex, mut outbox: Outbox) {
+    fn execute_outputs(&mut self, queue: &mut EventQueue, nodes: &Nodes, of: NodeIndex, mut outbox: Outbox) {
         let mut receivers = Vec::new();
         for output in outbox.drain() {
             match output {
@@ -195,23 +195,23 @@ impl CopyProcesses {
             }
         }
         for peer in receivers.into_iter().map(NodeIndex::from_id) {
-            self.schedule_connection(agenda, of, peer, CONNECT_NS);
+            self.schedule_connection(queue, of, peer, CONNECT_NS);
         }
-        self.schedule_timer(agenda, nodes, of);
+        self.schedule_timer(queue, nodes, of);
     }
 
-    fn schedule_timer(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex) {
+    fn schedule_timer(&mut self, queue: &mut EventQueue, nodes: &Nodes, of: NodeIndex) {
         let Some(copy) = self.by_node.get(&of) else { return };
         let Some(wanted) = copy.node.next_timeout() else { return };
         // Wait at least a microsecond, so that something is due at each timer event.
-        let at = nodes[of].clock.true_time_of(wanted).max(agenda.now() + 1_000);
-        agenda.schedule_at(at, Event::Copy { of, start: copy.start, event: CopyEvent::Timer });
+        let at = nodes[of].clock.true_time_of(wanted).max(queue.now() + 1_000);
+        queue.schedule_at(at, Event::Copy { of, start: copy.start, event: CopyEvent::Timer });
     }
 
-    fn schedule_connection(&mut self, agenda: &mut Agenda, of: NodeIndex, peer: NodeIndex, after_ns: u64) {
+    fn schedule_connection(&mut self, queue: &mut EventQueue, of: NodeIndex, peer: NodeIndex, after_ns: u64) {
         if let Some(CopyProcess { start, .. }) = self.by_node.get(&of) {
             let event = CopyEvent::Connect { peer };
-            agenda.schedule(after_ns, Event::Copy { of, start: *start, event });
+            queue.schedule(after_ns, Event::Copy { of, start: *start, event });
         }
     }
 }

@@ -10,8 +10,8 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{DiskDamage, Fault};
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::event_seeds::{DiskWork, Subject};
-use crate::world::agenda::{Event, FaultEnd, Origin};
+use crate::world::event_queue::event_seeds::{DiskWork, Subject};
+use crate::world::event_queue::{Event, FaultEnd, Origin};
 use crate::world::disk::Disk;
 use crate::world::disk::errors::ErrorRate;
 use crate::world::nodes::process::Process;
@@ -20,7 +20,7 @@ const COPY_INTERVAL_NS: u64 = 1_000_000_000;
 
 impl Simulator<'_> {
     pub fn inject_disk_fault(&mut self, origin: Origin, node: NodeIndex, fault: &Fault) -> Strike {
-        let now = self.agenda.now();
+        let now = self.queue.now();
         let errors = &mut self.nodes[node].disk_errors;
         let rate =
             |lasts: Span, one_in| ErrorRate { until_ns: now + lasts.ns(), one_in, origin: Some(origin) };
@@ -32,12 +32,12 @@ impl Simulator<'_> {
                 errors.writes = rate(lasts, 1);
                 self.nodes[node].disk.log.set_full(true);
                 self.meter.count(Counter::FullDisks);
-                self.agenda.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
+                self.queue.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
             }
             Fault::LyingSync { lasts, .. } => {
                 self.meter.count(Counter::LyingSyncs);
                 self.nodes[node].disk.set_lying(true);
-                self.agenda.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
+                self.queue.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
             }
             Fault::WipeDisk { lasts, .. } => self.wipe_disk(node, lasts),
             Fault::RestoreDisk { lasts, back, .. } => self.restore_disk(node, lasts, back, 0),
@@ -82,7 +82,7 @@ impl Simulator<'_> {
     fn restore_disk(&mut self, node: NodeIndex, lasts: Span, back: Span, starts: u32) {
         _ = self.crash(node, lasts);
         let process = &mut self.nodes[node];
-        let disk = process.copy_of(self.agenda.now().saturating_sub(back.ns())).map(|mut copy| {
+        let disk = process.copy_of(self.queue.now().saturating_sub(back.ns())).map(|mut copy| {
             copy.boots += u64::from(starts);
             copy
         });
@@ -108,7 +108,7 @@ impl Simulator<'_> {
         process.wipe_disk();
         self.finish_stop(node);
         self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
-        self.faults.healing.note_loss(self.agenda.now(), 0);
+        self.faults.healing.note_loss(self.queue.now(), 0);
         self.start(node);
     }
 
@@ -125,15 +125,15 @@ impl Simulator<'_> {
             | Fault::RestoreCluster { back, .. } => back.ns(),
             _ => 0,
         };
-        let now = self.agenda.now();
+        let now = self.queue.now();
         let kept_ns = self.scenario.all_faults().map(back).fold(KEPT_NS_MIN, u64::max);
         for process in self.nodes.iter_mut() {
             process.copies.extend(process.node.is_some().then(|| (now, process.disk.snapshot())));
             let older = process.copies.partition_point(|(taken_ns, _)| *taken_ns + kept_ns <= now);
             process.copies.drain(..if process.exists { older.saturating_sub(1) } else { older });
         }
-        if self.agenda.is_fault_phase() {
-            self.agenda.schedule_at(now + COPY_INTERVAL_NS, Event::CopyDisks);
+        if self.queue.is_fault_phase() {
+            self.queue.schedule_at(now + COPY_INTERVAL_NS, Event::CopyDisks);
         }
     }
 
@@ -151,7 +151,7 @@ impl Simulator<'_> {
             return self.damage_with_power_cut(node, lasts);
         }
         _ = self.crash(node, lasts);
-        let mut draws = self.agenda.disk_draws(node, DiskWork::Damage, Subject::NONE);
+        let mut draws = self.queue.disk_draws(node, DiskWork::Damage, Subject::NONE);
         // Each node's block covers different keys, so together they destroy at most one copy of each key.
         let share = u64::MAX / self.nodes.count() as u64;
         let Process { disk, copies, .. } = &mut self.nodes[node];
@@ -175,7 +175,7 @@ impl Simulator<'_> {
     }
 
     fn damage_with_power_cut(&mut self, node: NodeIndex, lasts: Span) {
-        let mut draws = self.agenda.disk_draws(node, DiskWork::Damage, Subject::NONE);
+        let mut draws = self.queue.disk_draws(node, DiskWork::Damage, Subject::NONE);
         let process = &mut self.nodes[node];
         let was_running = process.node.take().is_some();
         let loss = process.disk.damage(DiskDamage::PageBeforeRecovery, &mut draws);

@@ -5,7 +5,7 @@ use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::nemesis::FaultKind;
 use crate::trace::describe;
-use crate::world::agenda::Origin;
+use crate::world::event_queue::Origin;
 
 /// Whether a fault took effect, with the reason if it did not.
 pub(crate) type Strike = Result<(), &'static str>;

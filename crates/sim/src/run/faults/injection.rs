@@ -11,7 +11,7 @@ use crate::run::Simulator;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::{CopyEvent, Event, FaultEnd, Origin};
+use crate::world::event_queue::{CopyEvent, Event, FaultEnd, Origin};
 use crate::world::disk::Disk;
 use crate::world::disk::errors::DiskErrors;
 use crate::world::network::{LinkFailure, Network};
@@ -19,12 +19,12 @@ use crate::world::nodes::process::{Downtime, Process};
 
 impl Simulator<'_> {
     pub fn inject_random_fault(&mut self) {
-        if !self.agenda.is_fault_phase() {
+        if !self.queue.is_fault_phase() {
             return;
         }
         let census = self.census();
-        let (pause_ns, drawn) = self.faults.draw(self.agenda.now(), &census);
-        self.agenda.schedule(pause_ns, Event::NemesisFault);
+        let (pause_ns, drawn) = self.faults.draw(self.queue.now(), &census);
+        self.queue.schedule(pause_ns, Event::NemesisFault);
         if let Some((origin, fault)) = drawn {
             self.inject(origin, &fault);
         }
@@ -32,7 +32,7 @@ impl Simulator<'_> {
 
     pub fn inject_coinciding_fault(&mut self, node: NodeIndex, peer: Option<NodeIndex>) {
         let census = self.census();
-        if let Some((origin, fault)) = self.faults.draw_coinciding(&self.agenda, &census, node, peer) {
+        if let Some((origin, fault)) = self.faults.draw_coinciding(&self.queue, &census, node, peer) {
             self.meter.count(Counter::CoincidingFaults);
             self.inject(origin, &fault);
         }
@@ -41,7 +41,7 @@ impl Simulator<'_> {
     /// Takes a census for the nemesis, which never targets nodes that have left the cluster but are still
     /// running.
     fn census(&self) -> Census {
-        let now_ns = self.agenda.now();
+        let now_ns = self.queue.now();
         let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
         let is_steady = |process: &Process| {
             process.node.is_some() && process.downtime.is_steady(now_ns) && !process.is_gone()
@@ -52,8 +52,8 @@ impl Simulator<'_> {
     pub fn inject(&mut self, origin: Origin, fault: &Fault) {
         if !matches!(fault, Fault::After { .. }) {
             self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
-            self.oracle.facts.on_fault(self.agenda.now(), fault, self.scenario.duration.ns());
-            self.faults.healing.note_possible_loss(self.agenda.now(), fault, 0);
+            self.oracle.facts.on_fault(self.queue.now(), fault, self.scenario.duration.ns());
+            self.faults.healing.note_possible_loss(self.queue.now(), fault, 0);
         }
         let counters = [(Counter::Crashes, matches!(fault, Fault::Crash { .. })), (Counter::KeyWipes, true)];
         let before = counters.map(|(counter, _)| self.meter.count_of(counter));
@@ -74,7 +74,7 @@ impl Simulator<'_> {
             | Fault::Remove { .. }
             | Fault::Reshare { .. } => self.request_membership_change(origin, fault),
             Fault::RaiseN { .. } | Fault::Cancel { .. } => {
-                self.operator.request_plan_change(&mut self.agenda, origin, fault)
+                self.operator.request_plan_change(&mut self.queue, origin, fault)
             }
             Fault::SetBucketProps { .. }
             | Fault::SetProps { .. }
@@ -82,7 +82,7 @@ impl Simulator<'_> {
             | Fault::ResetProps { .. }
             | Fault::SetType { .. } => return self.request_setting(origin, fault),
             Fault::After { event, node, then, .. } => {
-                return self.faults.aim(&mut self.agenda, origin, *event, *node, then);
+                return self.faults.aim(&mut self.queue, origin, *event, *node, then);
             }
             Fault::Partition { .. }
             | Fault::PartialPartition { .. }
@@ -101,7 +101,7 @@ impl Simulator<'_> {
             _ => self.inject_node_fault(origin, fault),
         };
         if strike.is_ok() {
-            self.meter.features.on_fault(self.agenda.now(), fault);
+            self.meter.features.on_fault(self.queue.now(), fault);
         }
         self.faults.log.note(origin, strike);
     }
@@ -128,7 +128,7 @@ impl Simulator<'_> {
                 Ok(())
             }
             Fault::CopyBeside { lasts, back, .. } => {
-                self.faults.copy_processes.start(&mut self.agenda, &self.nodes, node, lasts, back)?;
+                self.faults.copy_processes.start(&mut self.queue, &self.nodes, node, lasts, back)?;
                 self.meter.count(Counter::CopiesBeside);
                 Ok(())
             }
@@ -149,14 +149,14 @@ impl Simulator<'_> {
         }
         match *event {
             CopyEvent::Stop => _ = copies.stop(of),
-            CopyEvent::Timer => copies.on_timer(&mut self.agenda, &self.nodes, of),
+            CopyEvent::Timer => copies.on_timer(&mut self.queue, &self.nodes, of),
             CopyEvent::Connect { peer } => {
-                match copies.connect(self.agenda.now(), &self.nodes, &self.network, of, peer) {
+                match copies.connect(self.queue.now(), &self.nodes, &self.network, of, peer) {
                     Some(Admission::Accepted) => self.replace_original(of),
                     Some(Admission::Rejected(reply)) => {
                         self.send(peer, of.id(), &mut Message::Liveness(LivenessMessage::Ping));
                         self.faults.copy_processes.on_rejection(
-                            &mut self.agenda,
+                            &mut self.queue,
                             &self.nodes,
                             of,
                             peer,
@@ -175,7 +175,7 @@ impl Simulator<'_> {
             && self.nodes[of].exists
         {
             self.lose_power(of);
-            self.faults.healing.note_loss(self.agenda.now(), 0);
+            self.faults.healing.note_loss(self.queue.now(), 0);
             self.replace_disk(of, disk);
             self.start(of);
         }
@@ -185,7 +185,7 @@ impl Simulator<'_> {
         match end {
             FaultEnd::Restart { node, start } => {
                 let process = &self.nodes[node];
-                let is_due = process.starts == start && process.downtime.down_until_ns <= self.agenda.now();
+                let is_due = process.starts == start && process.downtime.down_until_ns <= self.queue.now();
                 if process.exists && process.node.is_none() && is_due {
                     self.start(node);
                 }
@@ -195,7 +195,7 @@ impl Simulator<'_> {
             // After the fault phase the network is already healed, and this has no effect.
             FaultEnd::Links { links, fault } => {
                 for (from, to) in links {
-                    self.network.remove_fault(self.agenda.now(), from, to, fault);
+                    self.network.remove_fault(self.queue.now(), from, to, fault);
                 }
             }
         }
@@ -204,19 +204,19 @@ impl Simulator<'_> {
     /// Starts every node that is down, and repairs all links and disks.
     pub fn end_all_faults(&mut self) {
         self.record(|recorder, snapshot| recorder.record_end_of_faults(snapshot));
-        self.network.heal(self.agenda.now());
+        self.network.heal(self.queue.now());
         self.faults.copy_processes.stop_all();
         self.faults.aimed.clear();
         for process in self.nodes.iter_mut() {
             process.disk.set_lying(false);
-            process.disk_errors.end(self.agenda.now());
+            process.disk_errors.end(self.queue.now());
             if self.host.is_some() {
                 continue;
             }
             // Otherwise, a value written under a clock that was far ahead would not expire before the run
             // ends.
             let behind_us =
-                self.oracle.expiry.latest_wall.0.saturating_sub(process.clock.read(self.agenda.now()).wall.0);
+                self.oracle.expiry.latest_wall.0.saturating_sub(process.clock.read(self.queue.now()).wall.0);
             process.clock.jump(behind_us as i64);
         }
         for node in self.nodes.indexes() {
@@ -226,13 +226,13 @@ impl Simulator<'_> {
                 self.start(node);
             }
         }
-        self.agenda.schedule_at(self.agenda.now(), Event::CheckConvergence);
+        self.queue.schedule_at(self.queue.now(), Event::CheckConvergence);
     }
 }
 
 impl FaultTarget for Simulator<'_> {
     fn now_ns(&self) -> u64 {
-        self.agenda.now()
+        self.queue.now()
     }
 
     fn faults_end_ns(&self) -> u64 {
@@ -280,21 +280,21 @@ impl FaultTarget for Simulator<'_> {
     }
 
     fn on_pause(&mut self, node: NodeIndex) {
-        self.oracle.node_outages.on_pause(self.agenda.now(), node, self.nodes[node].downtime.paused_until_ns);
-        self.calls.schedule_timeouts(&mut self.agenda, node);
+        self.oracle.node_outages.on_pause(self.queue.now(), node, self.nodes[node].downtime.paused_until_ns);
+        self.calls.schedule_timeouts(&mut self.queue, node);
     }
 
     fn schedule_start(&mut self, after_ns: u64, node: NodeIndex) {
         let end = FaultEnd::Restart { node, start: self.nodes[node].starts };
-        self.agenda.schedule(after_ns, Event::FaultEnd(end));
+        self.queue.schedule(after_ns, Event::FaultEnd(end));
     }
 
     fn schedule_reconnect(&mut self, failure: LinkFailure) {
         let end = FaultEnd::Links { links: failure.links, fault: failure.effect };
-        self.agenda.schedule(failure.lasts_ns, Event::FaultEnd(end));
+        self.queue.schedule(failure.lasts_ns, Event::FaultEnd(end));
     }
 
     fn schedule_part(&mut self, after_ns: u64, origin: Origin, part: Fault) {
-        self.agenda.schedule(after_ns, Event::PartOfFault(origin, Box::new(part)));
+        self.queue.schedule(after_ns, Event::PartOfFault(origin, Box::new(part)));
     }
 }

@@ -12,15 +12,15 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::trace::record_change::Occasion;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::Event;
-use crate::world::agenda::event_seeds::{DiskWork, Subject};
+use crate::world::event_queue::Event;
+use crate::world::event_queue::event_seeds::{DiskWork, Subject};
 use crate::world::disk::{Disk, Loss};
 
 impl Simulator<'_> {
     /// Simulates `cartwheel restore` on every node. `empty` holds one-based node numbers.
     pub fn restore_cluster(&mut self, lasts: Span, back: Span, empty: &[u32]) -> Strike {
         let nodes = self.nodes.existing();
-        let backup_ns = self.agenda.now().saturating_sub(back.ns());
+        let backup_ns = self.queue.now().saturating_sub(back.ns());
         let backup = |node: &NodeIndex| {
             let copies = &self.nodes[*node].copies;
             let backup = copies.iter().rfind(|(taken_ns, _)| *taken_ns <= backup_ns);
@@ -57,7 +57,7 @@ impl Simulator<'_> {
         for node in nodes {
             _ = self.take_down(node, Stop::Clean, lasts);
             let process = &mut self.nodes[node];
-            process.stopped_copy = Some((self.agenda.now(), process.disk.snapshot()));
+            process.stopped_copy = Some((self.queue.now(), process.disk.snapshot()));
         }
         self.meter.count(Counter::StoppedCopies);
         Ok(())
@@ -84,8 +84,8 @@ impl Simulator<'_> {
     /// Restores the copies while all nodes are down. A node without a copy had not joined yet, and stays off
     /// unless it is listed in `empty`.
     fn undo_since_copies(&mut self, copies: Vec<(NodeIndex, (u64, Disk))>, empty: &[u32]) {
-        let copied_ns = copies.iter().map(|(_, (taken_ns, _))| *taken_ns).min().unwrap_or(self.agenda.now());
-        self.faults.rollbacks.push(Rollback { copied_ns, at_ns: self.agenda.now() });
+        let copied_ns = copies.iter().map(|(_, (taken_ns, _))| *taken_ns).min().unwrap_or(self.queue.now());
+        self.faults.rollbacks.push(Rollback { copied_ns, at_ns: self.queue.now() });
         for node in self.nodes.existing() {
             if !empty.contains(&node.number()) && copies.iter().all(|(copied, _)| *copied != node) {
                 self.destroy(node);
@@ -93,14 +93,14 @@ impl Simulator<'_> {
         }
         copies.into_iter().for_each(|(node, (_, disk))| self.replace_disk(node, disk));
         // No connection survives the restore, so no message from the undone period arrives afterwards.
-        self.agenda.retain(|event| !matches!(event, Event::Deliver { .. }));
+        self.queue.retain(|event| !matches!(event, Event::Deliver { .. }));
         self.faults.copy_processes.stop_all();
     }
 
     pub fn destroy(&mut self, node: NodeIndex) {
         self.nodes[node].exists = false;
         self.lose_power(node);
-        self.faults.healing.note_loss(self.agenda.now(), 0);
+        self.faults.healing.note_loss(self.queue.now(), 0);
         self.oracle.on_node_destroyed();
         self.record(|recorder, snapshot| recorder.record_disk(snapshot, node, |_| Occasion::Destruction));
     }
@@ -155,7 +155,7 @@ impl Simulator<'_> {
         let process = &mut self.nodes[node];
         let was_running = process.node.take().is_some();
         if was_running || process.disk.is_in_page_cache {
-            let mut draws = self.agenda.disk_draws(node, DiskWork::Crash, Subject::NONE);
+            let mut draws = self.queue.disk_draws(node, DiskWork::Crash, Subject::NONE);
             let loss = self.nodes[node].disk.crash(&mut draws);
             self.count_loss(node, &loss, Counter::Crashes);
         }
@@ -176,7 +176,7 @@ impl Simulator<'_> {
     /// Reports that `node` has stopped, and breaks its connections.
     pub fn finish_stop(&mut self, node: NodeIndex) {
         self.inform(|oracle, snapshot| oracle.on_crash(snapshot, node));
-        self.meter.on_stop(self.agenda.now(), node);
+        self.meter.on_stop(self.queue.now(), node);
         self.record(|recorder, snapshot| recorder.record_stop(snapshot, node));
         for call in self.calls.received_by(node) {
             self.break_connection(call);

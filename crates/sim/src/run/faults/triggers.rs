@@ -13,7 +13,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, Trigger};
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
-use crate::world::agenda::{Agenda, Event, Origin};
+use crate::world::event_queue::{EventQueue, Event, Origin};
 use crate::world::nemesis::lossy_nodes;
 use crate::world::network::Network;
 use crate::world::nodes::Nodes;
@@ -36,7 +36,7 @@ impl Faults {
 
     pub fn aim(
         &mut self,
-        agenda: &mut Agenda,
+        queue: &mut EventQueue,
         origin: Origin,
         event: Trigger,
         node: Option<u32>,
@@ -44,7 +44,7 @@ impl Faults {
     ) {
         self.log.note(origin, Err("its event never came"));
         if event == Trigger::Healed && !self.waits_for_healing() {
-            agenda.schedule(0, Event::CheckHealing);
+            queue.schedule(0, Event::CheckHealing);
         }
         self.aimed.push(AimedFault {
             origin,
@@ -54,16 +54,16 @@ impl Faults {
         });
     }
 
-    pub fn watch_output(&mut self, agenda: &mut Agenda, meter: &mut Meter, node: NodeIndex, output: &Output) {
+    pub fn watch_output(&mut self, queue: &mut EventQueue, meter: &mut Meter, node: NodeIndex, output: &Output) {
         if let Some(event) = trigger_of(node.id(), output) {
-            self.on_trigger(agenda, meter, node, event);
+            self.on_trigger(queue, meter, node, event);
         }
     }
 
-    pub fn on_trigger(&mut self, agenda: &mut Agenda, meter: &mut Meter, node: NodeIndex, event: Trigger) {
+    pub fn on_trigger(&mut self, queue: &mut EventQueue, meter: &mut Meter, node: NodeIndex, event: Trigger) {
         let is_due = |aimed: &AimedFault| aimed.event == event && aimed.node.is_none_or(|only| only == node);
         while let Some(index) = self.aimed.iter().position(is_due) {
-            self.release(agenda, meter, index);
+            self.release(queue, meter, index);
         }
     }
 
@@ -75,7 +75,7 @@ impl Faults {
     /// cluster must heal again before the next.
     pub fn check_healing(
         &mut self,
-        agenda: &mut Agenda,
+        queue: &mut EventQueue,
         meter: &mut Meter,
         nodes: &Nodes,
         clients: &Clients,
@@ -91,26 +91,26 @@ impl Faults {
         if others.all(|fault| lossy_nodes(fault).is_empty())
             && operator.is_idle()
             && self.copy_processes.is_empty()
-            && self.healing.has_healed(&nodes.snapshot(agenda, clients.truth(), network), nodes, clients)
+            && self.healing.has_healed(&nodes.snapshot(queue, clients.truth(), network), nodes, clients)
         {
-            self.release(agenda, meter, index);
+            self.release(queue, meter, index);
         }
         if self.waits_for_healing() {
-            agenda.schedule(HEALING_CHECK_INTERVAL_NS, Event::CheckHealing);
+            queue.schedule(HEALING_CHECK_INTERVAL_NS, Event::CheckHealing);
         }
     }
 
     /// Schedules the triggered faults as separate events, so that the node finishes its current input first.
-    fn release(&mut self, agenda: &mut Agenda, meter: &mut Meter, index: usize) {
+    fn release(&mut self, queue: &mut EventQueue, meter: &mut Meter, index: usize) {
         let AimedFault { origin, then, .. } = self.aimed.remove(index);
         meter.features.note(Feature::AimedFault);
         meter.count(Counter::AimedFaults);
         for fault in then {
             let part = self.log.part(origin, &fault);
             let delay_ns = fault.at().ns();
-            self.healing.note_possible_loss(agenda.now(), &fault, delay_ns);
-            agenda.schedule_at(
-                agenda.now().saturating_add(delay_ns),
+            self.healing.note_possible_loss(queue.now(), &fault, delay_ns);
+            queue.schedule_at(
+                queue.now().saturating_add(delay_ns),
                 Event::PartOfFault(part, Box::new(fault)),
             );
         }

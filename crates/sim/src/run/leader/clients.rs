@@ -15,7 +15,7 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::util::node_index::NodeIndex;
 use crate::workload::NextStep;
-use crate::world::agenda::event_seeds::{EventPlace, EventSeed, Subject};
+use crate::world::event_queue::event_seeds::{EventPlace, EventSeed, Subject};
 
 /// One attempt of a request.
 #[derive(Debug)]

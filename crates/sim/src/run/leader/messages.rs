@@ -14,7 +14,7 @@ use super::reads::Question;
 use super::store::{Command, Outcome, Request};
 use crate::report::Traffic;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::event_seeds::Subject;
+use crate::world::event_queue::event_seeds::Subject;
 use crate::world::network::Leg;
 
 /// The assumed size of a message or entry, excluding its value. Messages are never actually encoded.

@@ -22,7 +22,7 @@ use crate::trace::{
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::Clients;
-use crate::world::agenda::{Agenda, Event};
+use crate::world::event_queue::{EventQueue, Event};
 use crate::world::clock::since_epoch;
 use crate::world::nodes::Nodes;
 
@@ -41,16 +41,16 @@ impl Scenario {
             .as_deref()
             .map(|name| find_node(simulator.nodes.count() as u32, name))
             .transpose()?;
-        simulator.agenda.stop_at_ns = question.until.map_or(u64::MAX, Span::ns);
+        simulator.queue.stop_at_ns = question.until.map_or(u64::MAX, Span::ns);
         simulator.run();
         let is_over = simulator.is_over();
         let end_ns = simulator.end_ns();
         if let Some(given) = question.until.filter(|until| is_over && until.ns() > end_ns) {
             return Err(ReplayError::After { given, end_ns });
         }
-        let recording = simulator.audience.finish_recording(&simulator.agenda, end_ns);
-        let Simulator { agenda, nodes, clients, meter, .. } = &simulator;
-        let stopped = StoppedRun { scenario: self, seed, is_over, agenda, nodes, clients, meter };
+        let recording = simulator.audience.finish_recording(&simulator.queue, end_ns);
+        let Simulator { queue, nodes, clients, meter, .. } = &simulator;
+        let stopped = StoppedRun { scenario: self, seed, is_over, queue, nodes, clients, meter };
         let mut situation = stopped.situation(&recording, key.as_ref(), node);
         if is_over {
             let report = simulator.finish(seed);
@@ -81,7 +81,7 @@ struct StoppedRun<'a> {
     scenario: &'a Scenario,
     seed: u64,
     is_over: bool,
-    agenda: &'a Agenda,
+    queue: &'a EventQueue,
     nodes: &'a Nodes,
     clients: &'a Clients,
     meter: &'a Meter,
@@ -202,7 +202,7 @@ impl StoppedRun<'_> {
     fn pending_storage(&self, node: NodeIndex, key: &Key) -> Vec<String> {
         let process = &self.nodes[node];
         let mut begun: Vec<(u64, String)> = Vec::new();
-        for (due, event) in self.agenda.iter() {
+        for (due, event) in self.queue.iter() {
             if let Event::Storage { node: target, start, request } = event
                 && (*target, *start) == (node, process.starts)
             {

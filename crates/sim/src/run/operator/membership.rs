@@ -10,7 +10,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::{Agenda, Event, Origin};
+use crate::world::event_queue::{EventQueue, Event, Origin};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;
 
@@ -52,7 +52,7 @@ enum Step {
 impl Operator {
     pub fn add_membership_task(
         &mut self,
-        agenda: &mut Agenda,
+        queue: &mut EventQueue,
         node: NodeIndex,
         change: Change,
         origin: Origin,
@@ -74,7 +74,7 @@ impl Operator {
             counter: Some(counter),
             was_staged: false,
         });
-        self.schedule_attempt(agenda, self.tasks.len() - 1, 0);
+        self.schedule_attempt(queue, self.tasks.len() - 1, 0);
     }
 
     /// Returns whether `node` is waiting to become a member, but no remaining task could make it one.
@@ -129,10 +129,10 @@ impl Operator {
         self.tasks.iter().any(is_pending) && !self.can_do_without(console.scenario, console.nodes, newcomers)
     }
 
-    fn schedule_attempt(&mut self, agenda: &mut Agenda, task: usize, after_ns: u64) {
+    fn schedule_attempt(&mut self, queue: &mut EventQueue, task: usize, after_ns: u64) {
         self.tasks[task].attempt += 1;
         let attempt = self.tasks[task].attempt;
-        agenda.schedule(after_ns, Event::MembershipTask { task, attempt });
+        queue.schedule(after_ns, Event::MembershipTask { task, attempt });
     }
 
     /// Returns the request for the task's current step, addressed to the first serving node that is not
@@ -157,7 +157,7 @@ impl Operator {
         if entry.is_done() {
             return None;
         }
-        self.schedule_attempt(console.agenda, task, RETRY_NS);
+        self.schedule_attempt(console.queue, task, RETRY_NS);
         let MembershipTask { node: subject, ref change, .. } = self.tasks[task];
         let is_last = console.nodes[subject]
             .status()
@@ -222,7 +222,7 @@ impl Operator {
             let mut remaining = console.nodes.iter().filter(|process| !process.is_gone());
             if was_made && task.change.is_forced() && remaining.all(still_lists_it) {
                 task.step = Step::Stage;
-                self.schedule_attempt(console.agenda, index, 0);
+                self.schedule_attempt(console.queue, index, 0);
             }
         }
     }
@@ -236,7 +236,7 @@ impl Operator {
         }
         // After an error, the next attempt is already scheduled.
         if reply.result.is_ok() {
-            self.schedule_attempt(console.agenda, index, 0);
+            self.schedule_attempt(console.queue, index, 0);
         }
     }
 }
@@ -257,7 +257,7 @@ fn is_to_join(scenario: &Scenario, node: NodeIndex) -> bool {
 fn is_lost_unheard(console: &Console<'_>, node: NodeIndex) -> bool {
     let is_unaware =
         |other: &Process| other.status().is_some_and(|status| status.cluster().status(node.id()).is_none());
-    !console.agenda.is_fault_phase()
+    !console.queue.is_fault_phase()
         && !console.nodes[node].exists
         && console.nodes.iter().filter(|other| !other.is_gone()).all(is_unaware)
 }

@@ -10,7 +10,7 @@ use crate::run::faults::fault_log::Strike;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::{Agenda, Event, Origin};
+use crate::world::event_queue::{EventQueue, Event, Origin};
 use crate::world::nodes::process::Process;
 
 /// Short, because the copying phase can be over in a fraction of a second.
@@ -28,7 +28,7 @@ pub(crate) struct PlanTask {
 }
 
 impl Operator {
-    pub fn request_plan_change(&mut self, agenda: &mut Agenda, origin: Origin, fault: &Fault) -> Strike {
+    pub fn request_plan_change(&mut self, queue: &mut EventQueue, origin: Origin, fault: &Fault) -> Strike {
         let (op, reason) = match fault {
             Fault::RaiseN { n, .. } => (AdminOp::StageN { n: *n }, "the cluster never accepted the higher N"),
             _ => {
@@ -36,7 +36,7 @@ impl Operator {
                 (AdminOp::Cancel { dead }, "no change could be cancelled")
             }
         };
-        agenda.schedule(0, Event::PlanTask { task: self.plans.len() });
+        queue.schedule(0, Event::PlanTask { task: self.plans.len() });
         self.plans.push(PlanTask { op, is_staged: false, call: None, attempts: 0, origin, is_done: false });
         Err(reason)
     }
@@ -44,7 +44,7 @@ impl Operator {
     /// Makes the next attempt, each at a different node. The operator gives up when all faults end.
     pub fn attempt_plan_task(&mut self, console: &mut Console<'_>, index: usize) -> Option<Command> {
         let serving = console.nodes.serving();
-        let is_late = !console.agenda.is_fault_phase();
+        let is_late = !console.queue.is_fault_phase();
         let mut wanted = console
             .nodes
             .iter()
@@ -70,7 +70,7 @@ impl Operator {
         task.attempts += usize::from(!task.is_staged);
         let op = if task.is_staged { AdminOp::Commit { shown: None } } else { task.op.clone() };
         let node = task.attempts.checked_rem(serving.len()).map(|turn| serving[turn]);
-        console.agenda.schedule(pause, Event::PlanTask { task: index });
+        console.queue.schedule(pause, Event::PlanTask { task: index });
         let call = console.calls.next_id();
         let node = node?;
         if let AdminOp::Cancel { dead } = &op {

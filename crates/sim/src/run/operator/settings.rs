@@ -12,7 +12,7 @@ use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::{QuorumSpec, TypeStep};
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::{Event, Origin};
+use crate::world::event_queue::{Event, Origin};
 use crate::world::nodes::process::Process;
 
 #[derive(Debug)]
@@ -57,8 +57,8 @@ impl Operator {
         }
         let node = task.node;
         let op = task.op.clone();
-        let is_up = process.up_since(console.agenda.now()).is_some();
-        console.agenda.schedule(RETRY_NS, Event::SettingTask { task: index });
+        let is_up = process.up_since(console.queue.now()).is_some();
+        console.queue.schedule(RETRY_NS, Event::SettingTask { task: index });
         if !is_up {
             return None;
         }
@@ -96,7 +96,7 @@ impl Operator {
             }
             // No retry could succeed.
             Err(PlanError::Type(TypeError::Undefined))
-                if !may_get_type && !console.agenda.is_fault_phase() =>
+                if !may_get_type && !console.queue.is_fault_phase() =>
             {
                 Err("nobody had created the type")
             }
@@ -111,7 +111,7 @@ impl Operator {
         if strike.is_ok() {
             console.meter.count(counter);
             console.meter.features.note(Feature::PropsChange);
-            console.meter.on_setting_changed(console.agenda.now());
+            console.meter.on_setting_changed(console.queue.now());
         }
     }
 }

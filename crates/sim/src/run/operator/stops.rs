@@ -19,7 +19,7 @@ impl Simulator<'_> {
         let names = &self.nodes.names;
         check.is_ring_changing = asked.cluster().ring.phase().is_some();
         for member in asked.cluster().active().map(NodeIndex::from_id) {
-            let status = self.nodes[member].up_since(self.agenda.now()).and(self.nodes[member].status());
+            let status = self.nodes[member].up_since(self.queue.now()).and(self.nodes[member].status());
             check.members.insert(
                 names.of(member),
                 status.map(|status| condition(&self.nodes, asked, status)).ok_or_else(String::new),

@@ -4,7 +4,7 @@ use cartwheel_core::internal::StorageOp;
 
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Stall;
-use crate::world::agenda::Origin;
+use crate::world::event_queue::Origin;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DiskErrors {

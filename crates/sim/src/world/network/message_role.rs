@@ -9,7 +9,7 @@ use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, ReapMessage, ReplicaMessage,
 };
 
-use crate::world::agenda::event_seeds::Subject;
+use crate::world::event_queue::event_seeds::Subject;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {

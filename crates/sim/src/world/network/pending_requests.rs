@@ -45,7 +45,7 @@ impl<T: Copy> PendingRequests<T> {
 mod tests {
     use super::*;
     use crate::streams::Streams;
-    use crate::world::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
+    use crate::world::event_queue::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 
     const A: NodeIndex = NodeIndex::new(0);
     const B: NodeIndex = NodeIndex::new(1);

@@ -9,7 +9,7 @@ use super::{Leg, LinkFault, Network};
 use crate::scenario::Latency;
 use crate::streams::Draws;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::event_seeds::{EventPlace, Subject};
+use crate::world::event_queue::event_seeds::{EventPlace, Subject};
 
 /// TCP's retransmission timeout.
 pub const RETRANSMISSION_NS: u64 = 200_000_000;

@@ -141,7 +141,7 @@ pub(crate) enum Event {
     },
 }
 
-pub(crate) struct Agenda {
+pub(crate) struct EventQueue {
     now_ns: u64,
     queue: queue::Queue<Event>,
     seeds: EventSeeds,
@@ -151,7 +151,7 @@ pub(crate) struct Agenda {
     pub stop_at_ns: u64,
 }
 
-impl Agenda {
+impl EventQueue {
     pub fn new(scenario: &Scenario, streams: Streams) -> Self {
         Self {
             now_ns: 0,
