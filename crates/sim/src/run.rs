@@ -48,8 +48,8 @@ use crate::trace::Recording;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
 use crate::workload::application::AppInput;
-use crate::world::event_queue::{EventQueue, Event};
 use crate::world::cluster_snapshot::ClusterSnapshot;
+use crate::world::event_queue::{Event, EventQueue};
 use crate::world::network::Network;
 use crate::world::nodes::Nodes;
 
@@ -165,7 +165,9 @@ impl<'a> Simulator<'a> {
                 let next = self.clients.think(client, 0);
                 self.schedule_client(client, next);
             }
-            for owner in 0..self.ledger.keys().count() { self.queue.schedule(0, Event::Ledger { owner }); }
+            for owner in 0..self.ledger.keys().count() {
+                self.queue.schedule(0, Event::Ledger { owner });
+            }
         }
         let cluster = &self.scenario.cluster;
         if cluster.replica_timeout.ns() / 4 > cluster.reap_after.max(cluster.gossip_interval).ns() {
@@ -211,16 +213,18 @@ impl<'a> Simulator<'a> {
     }
 
     /// Does the periodic bookkeeping, which keeps the memory of a long run bounded.
-fn after_inspection(&mut self, now_ns: u64) {
-for node in self.nodes.indexes() { self.nodes.update_ring(now_ns, node); }
-self.nodes.rings.forget(now_ns, self.scenario.cluster.request_timeout.ns());
-self.meter.features.end_moment(now_ns, &self.nodes);
-let (checkpoints, mut evidence) = self.evidence();
-checkpoints.forget_old_writes(&mut evidence);
-self.audience.emit_recording(now_ns);
-}
+    fn after_inspection(&mut self, now_ns: u64) {
+        for node in self.nodes.indexes() {
+            self.nodes.update_ring(now_ns, node);
+        }
+        self.nodes.rings.forget(now_ns, self.scenario.cluster.request_timeout.ns());
+        self.meter.features.end_moment(now_ns, &self.nodes);
+        let (checkpoints, mut evidence) = self.evidence();
+        checkpoints.forget_old_writes(&mut evidence);
+        self.audience.emit_recording(now_ns);
+    }
 
-// Inlined to avoid another copy of the event.
+    // Inlined to avoid another copy of the event.
     #[inline(always)]
     fn execute(&mut self, event: Event) {
         if let Some(until) = self.nodes.paused_until(self.queue.now(), &event) {

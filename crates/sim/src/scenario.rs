@@ -39,10 +39,10 @@ use serde::{Deserialize, Serialize};
 #[doc(hidden)]
 pub use self::connections::FurtherNetworkKeys;
 pub use self::counter::released::Counter;
+pub use self::faults::released::{DiskDamage, Stall, Trigger};
 pub use self::promise::released::Promise;
 #[doc(hidden)]
 pub use crate::compat::faults::{Fault, FaultKind, NemesisSpec};
-pub use self::faults::released::{DiskDamage, Stall, Trigger};
 #[doc(hidden)]
 pub use crate::compat::former_names::Deed;
 #[doc(hidden)]

@@ -10,8 +10,8 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
 use cartwheel_core::{Answer, Key};
 
-use super::updates::coordinator_time;
 use super::Oracle;
+use super::updates::coordinator_time;
 use super::versions::change_log::ChangeLog;
 use crate::scenario::promise::Promise;
 

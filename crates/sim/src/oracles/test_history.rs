@@ -12,8 +12,8 @@ use crate::scenario::file::Scenario;
 use crate::scenario::{NetworkSpec, Sites};
 use crate::streams::Streams;
 use crate::workload::Truth;
-use crate::world::event_queue::EventQueue;
 use crate::world::cluster_snapshot::{ClusterSnapshot, Rings};
+use crate::world::event_queue::EventQueue;
 use crate::world::network::Network;
 
 pub fn key() -> Key {

@@ -1,9 +1,9 @@
 //! Dispatches disk updates to the oracles.
 
-use cartwheel_core::internal::context_time;
 use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::context_time;
 use cartwheel_core::internal::{Change, Update};
 use cartwheel_core::replica::{LastHintAction, Write, WriteContent};
 use cartwheel_core::time::WallTime;
@@ -428,5 +428,5 @@ fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
 /// Returns the time at which the coordinator applied a data type update. If nodes do not compare clocks, the
 /// update has no such time, and the result precedes every expiry.
 pub(super) fn coordinator_time(write: &Write) -> WallTime {
-context_time(&write.context).unwrap_or(WallTime(1))
+    context_time(&write.context).unwrap_or(WallTime(1))
 }

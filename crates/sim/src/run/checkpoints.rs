@@ -26,8 +26,8 @@ use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::{Clients, Obsolete, Truth};
-use crate::world::event_queue::Event;
 use crate::world::copies::Payload;
+use crate::world::event_queue::Event;
 
 /// How long nodes may take to finish the work that a late message triggers.
 const MARGIN_NS: u64 = 3_000_000_000;

@@ -97,7 +97,9 @@ impl Simulator<'_> {
             call.has_reached_node = true;
         }
         self.note_demand(node, &request);
-        if let Some(status) = self.nodes[node].status() { self.meter.features.on_request(status, &request); }
+        if let Some(status) = self.nodes[node].status() {
+            self.meter.features.on_request(status, &request);
+        }
         self.nodes[node].client_requests += u64::from(self.clients.is_measuring(self.queue.now()));
         let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
         if is_ledger_get || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
@@ -123,7 +125,7 @@ impl Simulator<'_> {
             return self.lose_client_message(call, expires_ns);
         }
         let latency_ns = self.network.response_latency_ns(client, node, &mut seed.draws());
-self.queue.schedule(latency_ns, Event::Response { call, result });
+        self.queue.schedule(latency_ns, Event::Response { call, result });
     }
 
     pub fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {

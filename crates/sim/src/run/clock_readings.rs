@@ -8,8 +8,8 @@ use cartwheel_core::internal::Input;
 
 use crate::run::Simulator;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::Event;
 use crate::world::clock::{ClockEvent, Measurement};
+use crate::world::event_queue::Event;
 
 /// How often a node checks for peers that are due to be queried.
 const ROUND_NS: u64 = 500_000_000;

@@ -46,7 +46,9 @@ impl Simulator<'_> {
         let seed = self.nodes.streams.seed(Component::Boot { node: node.index(), at_ns: self.queue.now() });
         let process = &mut self.nodes[node];
         let boot = process.disk.next_boot(seed);
-        if process.starts > 0 && boot.cluster.is_none() { self.oracle.in_doubt.insert(node.id()); }
+        if process.starts > 0 && boot.cluster.is_none() {
+            self.oracle.in_doubt.insert(node.id());
+        }
         process.reset_for_start(self.queue.now());
         let start =
             NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };

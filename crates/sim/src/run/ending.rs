@@ -127,15 +127,17 @@ impl Simulator<'_> {
     }
 
     /// Returns the work that must finish before the cluster can converge.
-fn pending_work(&self) -> impl Iterator<Item = Work> {
-let mut waiting = Vec::new();
-if !self.clients.is_quiet() || !self.ledger.is_quiet() || self.is_application_busy() {
-waiting.push(Work::other("clients are waiting"));
-}
-if !self.operator.is_idle() { waiting.push(Work::other("operators are waiting")); }
-let in_cluster = work_in_cluster(self.scenario, &self.queue, &self.nodes)
-.filter(|work| self.host.is_none() || work.kind != WorkKind::Expiry);
-waiting.into_iter().chain(in_cluster)
+    fn pending_work(&self) -> impl Iterator<Item = Work> {
+        let mut waiting = Vec::new();
+        if !self.clients.is_quiet() || !self.ledger.is_quiet() || self.is_application_busy() {
+            waiting.push(Work::other("clients are waiting"));
+        }
+        if !self.operator.is_idle() {
+            waiting.push(Work::other("operators are waiting"));
+        }
+        let in_cluster = work_in_cluster(self.scenario, &self.queue, &self.nodes)
+            .filter(|work| self.host.is_none() || work.kind != WorkKind::Expiry);
+        waiting.into_iter().chain(in_cluster)
     }
 
     /// Notifies the oracles the first time that no work is pending.
@@ -269,8 +271,12 @@ waiting.into_iter().chain(in_cluster)
         judgement.add(&earlier);
         judgement.violations.extend(violations);
         let findings = &self.oracle.findings;
-        for (exemption, uses) in &findings.exemptions { judgement.exempt(*exemption, *uses); }
-for (reason, cases) in &findings.skipped { judgement.skip(*reason, *cases); }
+        for (exemption, uses) in &findings.exemptions {
+            judgement.exempt(*exemption, *uses);
+        }
+        for (reason, cases) in &findings.skipped {
+            judgement.skip(*reason, *cases);
+        }
         let counts = self.meter.take_counts();
         let mut report = Report {
             judgement,
@@ -306,19 +312,21 @@ for (reason, cases) in &findings.skipped { judgement.skip(*reason, *cases); }
 
     fn unfinished(&self) -> Vec<String> {
         let mut work = Vec::new();
-if !self.rest.is_over { work.extend(self.pending_work().map(|work| work.description)); }
+        if !self.rest.is_over {
+            work.extend(self.pending_work().map(|work| work.description));
+        }
         if work.is_empty() && !self.rest.is_over && self.homes_agree() {
             work.push("no check found the cluster idle, with all its listings done".into());
         }
         let ring = self.nodes.latest_ring();
         for key in self.ledger.keys() {
-if self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key) {
-work.push(format!("the homes of {key} differ"));
-}
-}
-if let unread @ 1.. = self.rest.final_reads.missing() {
-work.push(format!("{} cannot be read", counted(unread, "key")));
-}
+            if self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key) {
+                work.push(format!("the homes of {key} differ"));
+            }
+        }
+        if let unread @ 1.. = self.rest.final_reads.missing() {
+            work.push(format!("{} cannot be read", counted(unread, "key")));
+        }
         work.extend(self.clients.file_error().map(str::to_owned));
         work
     }

@@ -20,7 +20,7 @@ use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::{EventQueue, Event, Origin};
+use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nemesis::Nemesis;
 use crate::world::nemesis::coinciding::Beginning;
 

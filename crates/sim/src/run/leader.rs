@@ -11,7 +11,6 @@
 mod clients;
 mod faults;
 mod groups;
-mod verdict;
 mod log;
 mod messages;
 mod nodes;
@@ -19,6 +18,7 @@ mod reads;
 mod replica;
 mod router;
 mod store;
+mod verdict;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -21,7 +21,7 @@ use crate::streams::Streams;
 use crate::trace::Recording;
 use crate::workload::Clients;
 use crate::workload::transcript::Transcript;
-use crate::world::event_queue::{EventQueue, Event};
+use crate::world::event_queue::{Event, EventQueue};
 use crate::world::nodes::Nodes;
 
 /// The callbacks and flags through which a caller observes a run. None of them affects its course.

@@ -15,10 +15,10 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::streams::Draws;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::event_seeds::{DiskWork, Subject};
-use crate::world::event_queue::{EventQueue, Event};
 use crate::world::disk::device::{Job, latency_of, work};
 use crate::world::disk::errors::ErrorRate;
+use crate::world::event_queue::event_seeds::{DiskWork, Subject};
+use crate::world::event_queue::{Event, EventQueue};
 
 /// How long a node stays down after its disk has failed and stopped accepting updates.
 const DISK_FAILURE_DOWNTIME: Span = Span::from_ms(500);

@@ -81,26 +81,26 @@ impl Evidence<'_> {
     pub fn violations(&self, verdict: &Verdict) -> Vec<Violation> {
         let Oracle { findings, lost, request_samples, .. } = &*self.oracle;
         let mut violations: Vec<_> = lost.iter().chain(&findings.facts).cloned().collect();
-for DivergedKey { key, .. } in verdict.diverged.iter().take(Violations::EXAMPLES_MAX) {
-let facts = Violation::of(ViolationKind::Diverged).key(key);
-violations.push(facts.found_by(CONVERGE, format!("replicas of {key} differ")));
-}
-violations.extend(self.first_hint_left());
-violations.extend(request_samples.violations(self.clients));
-violations
-}
+        for DivergedKey { key, .. } in verdict.diverged.iter().take(Violations::EXAMPLES_MAX) {
+            let facts = Violation::of(ViolationKind::Diverged).key(key);
+            violations.push(facts.found_by(CONVERGE, format!("replicas of {key} differ")));
+        }
+        violations.extend(self.first_hint_left());
+        violations.extend(request_samples.violations(self.clients));
+        violations
+    }
 
-fn first_hint_left(&self) -> Option<Violation> {
-for (process, node) in self.nodes.indexed().filter(|(process, _)| process.exists) {
-for (home, keys) in &process.disk.hint_index {
-let Some(key) = keys.first() else { continue };
-let facts = Violation::of(ViolationKind::HintLeft).key(key).node(node.number());
-let sentence = format!("{node} still has a hint with {key} for {home} at the end");
-return Some(facts.peer(NodeIndex::from_id(*home).number()).found_by(CONVERGE, sentence));
-}
-}
-None
-}
+    fn first_hint_left(&self) -> Option<Violation> {
+        for (process, node) in self.nodes.indexed().filter(|(process, _)| process.exists) {
+            for (home, keys) in &process.disk.hint_index {
+                let Some(key) = keys.first() else { continue };
+                let facts = Violation::of(ViolationKind::HintLeft).key(key).node(node.number());
+                let sentence = format!("{node} still has a hint with {key} for {home} at the end");
+                return Some(facts.peer(NodeIndex::from_id(*home).number()).found_by(CONVERGE, sentence));
+            }
+        }
+        None
+    }
 
     pub(crate) fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
         let mut verdict = self.oracle.check_history(history, copies);
@@ -150,28 +150,29 @@ None
     /// Returns the final state of each key: per home if `is_by_home`, otherwise merged across its homes.
     fn copies(&self, is_by_home: bool) -> Copies {
         let ring = self.nodes.latest_ring();
-let policy = if self.scenario.cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
-let mut copies = Copies::new();
-for key in self.clients.keys() {
-let states = self.nodes.home_states(&ring, key);
-let of_key = if is_by_home {
-states.map(|(home, state)| self.copy(home.to_string(), state)).collect()
-} else {
-let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
-vec![self.copy("all homes".into(), &merged)]
-};
-copies.insert(key.to_string(), of_key);
-}
-copies
-}
+        let policy =
+            if self.scenario.cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
+        let mut copies = Copies::new();
+        for key in self.clients.keys() {
+            let states = self.nodes.home_states(&ring, key);
+            let of_key = if is_by_home {
+                states.map(|(home, state)| self.copy(home.to_string(), state)).collect()
+            } else {
+                let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
+                vec![self.copy("all homes".into(), &merged)]
+            };
+            copies.insert(key.to_string(), of_key);
+        }
+        copies
+    }
 
-/// Describes the `state` of `node` by the writes that created its versions.
-fn copy(&self, node: String, state: &Siblings) -> Copy {
-let writes = state.versions().iter().filter_map(|version| {
-self.clients.truth().of_version(version).or_else(|| self.clients.log.change_of(version.request))
-});
-Copy { node, versions: writes.collect() }
-}
+    /// Describes the `state` of `node` by the writes that created its versions.
+    fn copy(&self, node: String, state: &Siblings) -> Copy {
+        let writes = state.versions().iter().filter_map(|version| {
+            self.clients.truth().of_version(version).or_else(|| self.clients.log.change_of(version.request))
+        });
+        Copy { node, versions: writes.collect() }
+    }
 
     pub fn judge_guarantees(&mut self, final_listings: Vec<cartwheel_check::Listing>) -> Judgement {
         let mut observations = self.observations();

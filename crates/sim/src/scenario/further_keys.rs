@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use cartwheel_core::internal::{Limits, ReapLimits};
-use serde::{de, Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de};
 
 use super::{
     FurtherNetworkKeys, LeaderReads, PlantedBug, Probability, RateChange, Replication, RequestFile, Routing,
@@ -179,41 +179,48 @@ impl FurtherClusterKeys {
 
 /// Every additional key with its section, in the order in which errors list them.
 pub(super) static FURTHER_PATHS: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
-let mut paths = Vec::new();
-for (section, keys) in [
-("cluster", field_names::<FurtherClusterKeys>()),
-("workload", field_names::<FurtherWorkloadKeys>()),
-("clock", field_names::<FurtherClockKeys>()),
-("disk", field_names::<FurtherDiskKeys>()),
-("expect", field_names::<FurtherExpectKeys>()),
-("network", field_names::<FurtherNetworkKeys>()),
-] { paths.extend(keys.iter().map(|key| (section, *key))); }
-// Errors list `ordered` first and `defaults` last.
-paths.sort_by_key(|&(_, key)| (key != "ordered", key == "defaults"));
-paths
+    let mut paths = Vec::new();
+    for (section, keys) in [
+        ("cluster", field_names::<FurtherClusterKeys>()),
+        ("workload", field_names::<FurtherWorkloadKeys>()),
+        ("clock", field_names::<FurtherClockKeys>()),
+        ("disk", field_names::<FurtherDiskKeys>()),
+        ("expect", field_names::<FurtherExpectKeys>()),
+        ("network", field_names::<FurtherNetworkKeys>()),
+    ] {
+        paths.extend(keys.iter().map(|key| (section, *key)));
+    }
+    // Errors list `ordered` first and `defaults` last.
+    paths.sort_by_key(|&(_, key)| (key != "ordered", key == "defaults"));
+    paths
 });
 
 /// Returns the names of the fields that serde reads for the struct `T`.
 fn field_names<T: de::DeserializeOwned>() -> &'static [&'static str] {
-let mut names = FieldNames(&[]);
-_ = T::deserialize(&mut names);
-names.0
+    let mut names = FieldNames(&[]);
+    _ = T::deserialize(&mut names);
+    names.0
 }
 
 /// A deserializer that notes which fields it is asked for, and then fails.
 struct FieldNames(&'static [&'static str]);
 
 impl<'de> de::Deserializer<'de> for &mut FieldNames {
-type Error = de::value::Error;
+    type Error = de::value::Error;
 
-fn deserialize_struct<V: de::Visitor<'de>>(self, _: &'static str, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Self::Error> {
-self.0 = fields;
-self.deserialize_any(visitor)
-}
+    fn deserialize_struct<V: de::Visitor<'de>>(
+        self,
+        _: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Self::Error> {
+        self.0 = fields;
+        self.deserialize_any(visitor)
+    }
 
-fn deserialize_any<V: de::Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
-Err(de::Error::custom("there is no data"))
-}
+    fn deserialize_any<V: de::Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
+        Err(de::Error::custom("there is no data"))
+    }
 
     serde::forward_to_deserialize_any! {
         bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit unit_struct

@@ -4,9 +4,9 @@ use cartwheel_toml::{Problem, ValueError, value_at};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::further_keys::FURTHER_PATHS;
 use super::faults::Fault;
 use super::file::Scenario;
+use super::further_keys::FURTHER_PATHS;
 use super::{FurtherKeys, Span};
 
 pub(super) const WORKLOADS: [&str; 5] = ["cart", "registers", "counters", "data_types", "ycsb"];

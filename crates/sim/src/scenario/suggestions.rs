@@ -2,9 +2,9 @@
 
 use cartwheel_toml::{Problem, ValueError};
 
-use super::further_keys::FURTHER_PATHS;
 use super::FurtherKeys;
 use super::file::Scenario;
+use super::further_keys::FURTHER_PATHS;
 use super::shorthand::WORKLOADS;
 
 const SECTIONS: [&str; 9] =

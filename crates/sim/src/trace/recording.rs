@@ -158,7 +158,18 @@ pub(crate) struct Settings {
 
 impl Step {
     pub fn new(at_ns: u64, lane: Lane, what: StepKind) -> Self {
-        Self { at_ns, lane, what, message: None, keys: Vec::new(), request: None, text: String::new(), held: None, fields: Fields::new(), detail: None }
+        Self {
+            at_ns,
+            lane,
+            what,
+            message: None,
+            keys: Vec::new(),
+            request: None,
+            text: String::new(),
+            held: None,
+            fields: Fields::new(),
+            detail: None,
+        }
     }
 }
 
@@ -225,7 +236,12 @@ impl MessageTrace {
     /// Returns a step of this message, such as its send or its arrival. `index` is the message's index in the
     /// recording.
     pub fn step(&self, index: usize, at_ns: u64, lane: Lane, what: StepKind) -> Step {
-        Step { message: Some(index), keys: self.keys.clone(), request: self.request, ..Step::new(at_ns, lane, what) }
+        Step {
+            message: Some(index),
+            keys: self.keys.clone(),
+            request: self.request,
+            ..Step::new(at_ns, lane, what)
+        }
     }
 }
 
@@ -329,11 +345,24 @@ pub(crate) struct RequestTrace {
 impl RequestTrace {
     pub fn new(request: &ClientRequest, client: u32, began_ns: u64) -> Self {
         let kind = if let ClientOp::Get(_) = request.op { "get" } else { "put" };
-        Self { request: request.request, client, key: request.key.clone(), kind, began_ns, attempts: Vec::new() }
+        Self {
+            request: request.request,
+            client,
+            key: request.key.clone(),
+            kind,
+            began_ns,
+            attempts: Vec::new(),
+        }
     }
 
     pub fn begin_attempt(&mut self, node: u32, began_ns: u64) {
-        self.attempts.push(Attempt { node, began_ns, ended_ns: None, succeeded: false, outcome: "no answer yet".into() });
+        self.attempts.push(Attempt {
+            node,
+            began_ns,
+            ended_ns: None,
+            succeeded: false,
+            outcome: "no answer yet".into(),
+        });
     }
 
     pub fn end_attempt(&mut self, at_ns: u64, succeeded: bool, outcome: String) {
@@ -352,7 +381,19 @@ impl RequestTrace {
         (kind, text, fields): (MessageKind, String, Fields),
         outcome: MessageOutcome,
     ) -> MessageTrace {
-        MessageTrace { from, to, kind, purpose: MessagePurpose::Client, keys: vec![self.key.clone()], request: Some(self.request), text, fields, sent_ns, outcome, copy_of: None }
+        MessageTrace {
+            from,
+            to,
+            kind,
+            purpose: MessagePurpose::Client,
+            keys: vec![self.key.clone()],
+            request: Some(self.request),
+            text,
+            fields,
+            sent_ns,
+            outcome,
+            copy_of: None,
+        }
     }
 
     /// Returns the time at which the last attempt ended, or `None` if it is still in progress.

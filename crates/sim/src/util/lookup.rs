@@ -28,9 +28,14 @@ impl<K: std::hash::Hash + Eq, V> Lookup<K, V> {
         self.0.entry(key).or_insert_with(value)
     }
 
-    pub fn get_or_default(&mut self, key: K) -> &mut V where V: Default { self.0.entry(key).or_default() }
+    pub fn get_or_default(&mut self, key: K) -> &mut V
+    where
+        V: Default,
+    {
+        self.0.entry(key).or_default()
+    }
 
-pub fn insert(&mut self, key: K, value: V) -> Option<V> {
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         self.0.insert(key, value)
     }
 

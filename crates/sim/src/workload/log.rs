@@ -147,7 +147,13 @@ impl RequestLog {
     pub fn begin_attempt(&mut self, client: usize, node: usize, began_ns: u64) {
         let node = NodeIndex::from_position(node).number();
         if let Some(attempts) = self.attempts(client) {
-            attempts.push(Attempt { node, began_ns, ended_ns: u64::MAX, outcome: Outcome::Unknown, failure: None });
+            attempts.push(Attempt {
+                node,
+                began_ns,
+                ended_ns: u64::MAX,
+                outcome: Outcome::Unknown,
+                failure: None,
+            });
         }
     }
 

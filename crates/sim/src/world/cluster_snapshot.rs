@@ -9,8 +9,8 @@ use cartwheel_core::{Key, Status};
 
 use crate::util::node_index::NodeIndex;
 use crate::workload::{Truth, WriteSet};
-use crate::world::event_queue::EventQueue;
 use crate::world::disk::Disk;
+use crate::world::event_queue::EventQueue;
 use crate::world::network::Network;
 use crate::world::network::links::Links;
 use crate::world::nodes::process::Process;

@@ -271,7 +271,15 @@ impl Nemesis {
     /// node.
     fn props(&mut self, node: u32) -> Fault {
         let node_confirms = Some(self.stream.between(0, u64::from(self.node_confirms_max)) as u8);
-        Fault::SetBucketProps { at: Span::default(), node, bucket: 0, n_val: None, node_confirms, allow_mult: None, last_write_wins: None }
+        Fault::SetBucketProps {
+            at: Span::default(),
+            node,
+            bucket: 0,
+            n_val: None,
+            node_confirms,
+            allow_mult: None,
+            last_write_wins: None,
+        }
     }
 
     /// Takes a spare node, which counts as a member from then on.

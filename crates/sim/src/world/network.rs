@@ -21,6 +21,7 @@ pub(crate) use self::pending_requests::PendingRequests;
 pub(crate) use self::segments::{RETRANSMISSION_NS, Segment};
 use crate::scenario::file::Scenario;
 use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
+use crate::streams::Draws;
 use crate::streams::Streams;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
@@ -264,17 +265,17 @@ impl Network {
         of_faults.chain([self.spec.bandwidth_kib]).filter(|kib| *kib > 0 && !self.is_healed).min()
     }
 
-/// Returns how long a request takes from `client` to `node`.
-pub fn request_latency_ns(&self, client: usize, node: NodeIndex, draws: &mut Draws) -> u64 {
-let [distance, _] = self.sites.round_trip(client, node.position());
-self.spec.client_latency().sample_with(distance, draws)
-}
+    /// Returns how long a request takes from `client` to `node`.
+    pub fn request_latency_ns(&self, client: usize, node: NodeIndex, draws: &mut Draws) -> u64 {
+        let [distance, _] = self.sites.round_trip(client, node.position());
+        self.spec.client_latency().sample_with(distance, draws)
+    }
 
-/// Returns how long a response takes from `node` to `client`.
-pub fn response_latency_ns(&self, client: usize, node: NodeIndex, draws: &mut Draws) -> u64 {
-let [_, distance] = self.sites.round_trip(client, node.position());
-self.spec.client_latency().sample_with(distance, draws)
-}
+    /// Returns how long a response takes from `node` to `client`.
+    pub fn response_latency_ns(&self, client: usize, node: NodeIndex, draws: &mut Draws) -> u64 {
+        let [_, distance] = self.sites.round_trip(client, node.position());
+        self.spec.client_latency().sample_with(distance, draws)
+    }
 
     /// Queues a message on a link with limited bandwidth. Returns the time until it is transmitted, in
     /// nanoseconds.

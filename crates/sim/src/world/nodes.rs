@@ -14,7 +14,7 @@ use cartwheel_core::version::Siblings;
 
 use self::names::Names;
 use self::process::Process;
-use super::event_queue::{EventQueue, Event};
+use super::event_queue::{Event, EventQueue};
 use super::network::Network;
 use super::network::links::Links;
 use crate::scenario::file::Scenario;

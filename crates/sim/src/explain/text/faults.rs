@@ -51,8 +51,15 @@ pub(super) fn details(report: &Report) -> Vec<String> {
 
 /// Returns a row with the count of each kind of fault.
 pub fn injected(counts: &BTreeMap<Counter, u64>) -> String {
-    let is_effect =
-        |counter: &Counter| matches!(counter, Counter::UnsyncedUpdatesLost | Counter::MessagesLost | Counter::MessagesDuplicated | Counter::MessagesDelayed);
+    let is_effect = |counter: &Counter| {
+        matches!(
+            counter,
+            Counter::UnsyncedUpdatesLost
+                | Counter::MessagesLost
+                | Counter::MessagesDuplicated
+                | Counter::MessagesDelayed
+        )
+    };
     let (effects, faults) = counts.clone().into_iter().partition(|(counter, _)| is_effect(counter));
     let lists = [faults, effects].map(|counts| kinds(&counts).join(", "));
     let text = join(lists.iter().filter(|list| !list.is_empty()), "; ");

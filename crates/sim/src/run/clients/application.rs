@@ -23,9 +23,9 @@ pub use crate::workload::AttemptFailure;
 pub use crate::workload::application::AppInput;
 pub use crate::workload::application::Ticket;
 use crate::workload::{AppAttempt, OutgoingRequest};
+use crate::world::clock::EPOCH_US;
 use crate::world::event_queue::Event;
 use crate::world::event_queue::event_seeds::{EventPlace, Subject};
-use crate::world::clock::EPOCH_US;
 
 /// The true wall-clock time at the start of every run, in nanoseconds since 1970.
 pub const EPOCH_NS: u64 = EPOCH_US as u64 * 1_000;
@@ -206,7 +206,8 @@ impl Cluster<'_, '_> {
         }
         let seed = simulator.queue.seed(EventPlace::Request { node }, Subject::number(0));
         let mut draws = seed.draws();
-let round_trip_ns = simulator.network.request_latency_ns(client, node, &mut draws) + simulator.network.response_latency_ns(client, node, &mut draws);
+        let round_trip_ns = simulator.network.request_latency_ns(client, node, &mut draws)
+            + simulator.network.response_latency_ns(client, node, &mut draws);
         let process = &simulator.nodes[node];
         match process.node {
             Some(_) => Link::Open(

@@ -14,7 +14,7 @@ use crate::scenario::Span;
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::event_seeds::EventSeed;
-use crate::world::event_queue::{EventQueue, Event};
+use crate::world::event_queue::{Event, EventQueue};
 
 /// How long a client waits beyond its request's timeout, so that the node can report the timeout itself.
 const RESPONSE_TIME_NS: u64 = 100_000_000;

@@ -192,7 +192,13 @@ impl Simulator<'_> {
         let witnesses = self.select(|node| may_answer(node) && is_witness(node));
         let may_fill = |node| self.nodes[call.node].config.fallbacks_fill_reads || is_home(node);
         let fillers = self.select(|node| may_fill(node) && may_answer(node) && may_lack_key(node));
-        let attempt = Attempt { node: call.node.number(), began_ns: *sent_ns, ended_ns: self.queue.now(), outcome: Outcome::Refused, failure: Some(Box::new(failure)) };
+        let attempt = Attempt {
+            node: call.node.number(),
+            began_ns: *sent_ns,
+            ended_ns: self.queue.now(),
+            outcome: Outcome::Refused,
+            failure: Some(Box::new(failure)),
+        };
         let mut get = FailedGet::new(key.to_string(), attempt);
         get.witnesses = witnesses;
         get.fillers = fillers;

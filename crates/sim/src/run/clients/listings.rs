@@ -17,7 +17,7 @@ use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
 use crate::workload::entries::PREFIX;
-use crate::world::event_queue::{EventQueue, Event};
+use crate::world::event_queue::{Event, EventQueue};
 use crate::world::nodes::Nodes;
 
 /// How long a client takes to process one part of a listing.

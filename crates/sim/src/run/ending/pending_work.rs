@@ -14,27 +14,33 @@ use self::WorkKind::{Expiry, Other, Storage};
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::{counted, seconds};
-use crate::world::event_queue::{EventQueue, Event};
+use crate::world::event_queue::{Event, EventQueue};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;
 
-pub struct Work { pub kind: WorkKind, pub description: String }
+pub struct Work {
+    pub kind: WorkKind,
+    pub description: String,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum WorkKind {
-/// A node's requests to its store.
-Storage,
-/// Values that will expire, or retained tombstones.
-Expiry,
-Other,
+    /// A node's requests to its store.
+    Storage,
+    /// Values that will expire, or retained tombstones.
+    Expiry,
+    Other,
 }
 
 impl Work {
-pub fn other(description: impl Into<String>) -> Self { Self { kind: WorkKind::Other, description: description.into() } }
+    pub fn other(description: impl Into<String>) -> Self {
+        Self { kind: WorkKind::Other, description: description.into() }
+    }
 }
 
 /// Describes the pending work lazily, because most callers only ask whether there is any.
-pub fn work_in_cluster(scenario: &Scenario, queue: &EventQueue, nodes: &Nodes) -> impl Iterator<Item = Work> { let existing = nodes.indexed().filter(|(process, _)| process.exists);
+pub fn work_in_cluster(scenario: &Scenario, queue: &EventQueue, nodes: &Nodes) -> impl Iterator<Item = Work> {
+    let existing = nodes.indexed().filter(|(process, _)| process.exists);
     let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, queue, nodes, process, node));
     // This check comes last, because it is the slowest.
     let disagree = iter::once_with(|| nodes.cluster_states_agree())
@@ -113,46 +119,50 @@ fn work_of(
     process: &Process,
     node: NodeIndex,
 ) -> Vec<Work> {
-let Some(status) = process.status() else { return vec![Work::other(format!("{node} is down"))] };
-        let cluster = &scenario.cluster;
-        // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
-        // copy of its disk.
-        let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
-        // A tombstone may have to wait several times.
-        let is_brief = |retention| retention <= scenario.settle.duration() / 8;
-        let awaits_retained = reaps && process.config.tombstone_retention.is_some_and(is_brief);
-        let will_expire = process.config.expiry_interval.is_some() && !process.is_gone() && {
-let end = wall_time_near_deadline(scenario, queue, nodes, process);
-let retention = process.config.tombstone_retention.unwrap_or_default();
-let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
-process.disk.scan_expired(end, stamped_by, u32::MAX).records.iter().any(|(key, state)| {
-state.is_found() || (awaits_retained && status.cluster().ring.is_home(node.id(), key.token(), 1))
-})
-};
-let hints_counted = status.hints().iter().map(|(_, total)| total.keys as usize).sum();
-let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
+    let Some(status) = process.status() else { return vec![Work::other(format!("{node} is down"))] };
+    let cluster = &scenario.cluster;
+    // Nodes reap a tombstone once all homes have it. A node that has left can still have some on a stale
+    // copy of its disk.
+    let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
+    // A tombstone may have to wait several times.
+    let is_brief = |retention| retention <= scenario.settle.duration() / 8;
+    let awaits_retained = reaps && process.config.tombstone_retention.is_some_and(is_brief);
+    let will_expire = process.config.expiry_interval.is_some() && !process.is_gone() && {
+        let end = wall_time_near_deadline(scenario, queue, nodes, process);
+        let retention = process.config.tombstone_retention.unwrap_or_default();
+        let stamped_by = WallTime(end.0.saturating_sub(retention.as_micros() as u64));
+        process.disk.scan_expired(end, stamped_by, u32::MAX).records.iter().any(|(key, state)| {
+            state.is_found() || (awaits_retained && status.cluster().ring.is_home(node.id(), key.token(), 1))
+        })
+    };
+    let hints_counted = status.hints().iter().map(|(_, total)| total.keys as usize).sum();
+    let is_leaving = status.cluster().status(status.node()) == Some(MemberStatus::Leaving);
 
-let mut work = Vec::new();
-for (kind, count, noun, rest) in [
-(Other, process.disk.hints(), "hint", ""),
-// This total must also be zero: a node cannot leave the cluster while it counts any hints.
-(Other, hints_counted, "hint", " by its own count"),
-(Other, status.requests_running(), "request", ""),
-(Storage, status.storage_in_flight(), "request", " for its store"),
-(Other, status.fetches(), "exchange", " to fetch missing data"),
-(Other, status.handoff_open(), "partition", " to hand off"),
-(Other, status.rebuilding(), "record", " to rebuild"),
-(Other, if reaps { process.disk.tombstones.len() } else { 0 }, "tombstone", ""),
-(Other, misjudged_members(nodes, &status), "live member", " that it suspects or considers down"),
-] {
-if count > 0 { work.push(Work { kind, description: format!("{node} has {}{rest}", counted(count, noun)) }); }
-}
-for (kind, holds, what) in [
-(Expiry, will_expire, "values that will expire, or retained tombstones"),
-(Other, !status.membership_idle(), "pending membership updates"),
-(Other, is_leaving, "not left yet"),
-] {
-if holds { work.push(Work { kind, description: format!("{node} has {what}") }); }
-}
-work
+    let mut work = Vec::new();
+    for (kind, count, noun, rest) in [
+        (Other, process.disk.hints(), "hint", ""),
+        // This total must also be zero: a node cannot leave the cluster while it counts any hints.
+        (Other, hints_counted, "hint", " by its own count"),
+        (Other, status.requests_running(), "request", ""),
+        (Storage, status.storage_in_flight(), "request", " for its store"),
+        (Other, status.fetches(), "exchange", " to fetch missing data"),
+        (Other, status.handoff_open(), "partition", " to hand off"),
+        (Other, status.rebuilding(), "record", " to rebuild"),
+        (Other, if reaps { process.disk.tombstones.len() } else { 0 }, "tombstone", ""),
+        (Other, misjudged_members(nodes, &status), "live member", " that it suspects or considers down"),
+    ] {
+        if count > 0 {
+            work.push(Work { kind, description: format!("{node} has {}{rest}", counted(count, noun)) });
+        }
+    }
+    for (kind, holds, what) in [
+        (Expiry, will_expire, "values that will expire, or retained tombstones"),
+        (Other, !status.membership_idle(), "pending membership updates"),
+        (Other, is_leaving, "not left yet"),
+    ] {
+        if holds {
+            work.push(Work { kind, description: format!("{node} has {what}") });
+        }
+    }
+    work
 }

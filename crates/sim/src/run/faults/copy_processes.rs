@@ -15,8 +15,8 @@ use cartwheel_core::time::Instant;
 use super::fault_log::Strike;
 use crate::scenario::Span;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::{EventQueue, CopyEvent, Event};
 use crate::world::disk::Disk;
+use crate::world::event_queue::{CopyEvent, Event, EventQueue};
 use crate::world::network::Network;
 use crate::world::nodes::Nodes;
 

@@ -10,10 +10,10 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::{DiskDamage, Fault};
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::event_seeds::{DiskWork, Subject};
-use crate::world::event_queue::{Event, FaultEnd, Origin};
 use crate::world::disk::Disk;
 use crate::world::disk::errors::ErrorRate;
+use crate::world::event_queue::event_seeds::{DiskWork, Subject};
+use crate::world::event_queue::{Event, FaultEnd, Origin};
 use crate::world::nodes::process::Process;
 
 const COPY_INTERVAL_NS: u64 = 1_000_000_000;

@@ -11,9 +11,9 @@ use crate::run::Simulator;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::{CopyEvent, Event, FaultEnd, Origin};
 use crate::world::disk::Disk;
 use crate::world::disk::errors::DiskErrors;
+use crate::world::event_queue::{CopyEvent, Event, FaultEnd, Origin};
 use crate::world::network::{LinkFailure, Network};
 use crate::world::nodes::process::{Downtime, Process};
 

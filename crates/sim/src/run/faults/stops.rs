@@ -12,9 +12,9 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::trace::record_change::Occasion;
 use crate::util::node_index::NodeIndex;
+use crate::world::disk::{Disk, Loss};
 use crate::world::event_queue::Event;
 use crate::world::event_queue::event_seeds::{DiskWork, Subject};
-use crate::world::disk::{Disk, Loss};
 
 impl Simulator<'_> {
     /// Simulates `cartwheel restore` on every node. `empty` holds one-based node numbers.

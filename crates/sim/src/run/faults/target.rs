@@ -6,8 +6,8 @@ use crate::scenario::Span;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::Origin;
 use crate::world::disk::errors::DiskErrors;
+use crate::world::event_queue::Origin;
 use crate::world::network::{LinkFailure, NO_LINK, Network};
 use crate::world::nodes::process::Downtime;
 

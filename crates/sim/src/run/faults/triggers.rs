@@ -13,7 +13,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::{Fault, Trigger};
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
-use crate::world::event_queue::{EventQueue, Event, Origin};
+use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nemesis::lossy_nodes;
 use crate::world::network::Network;
 use crate::world::nodes::Nodes;
@@ -54,7 +54,13 @@ impl Faults {
         });
     }
 
-    pub fn watch_output(&mut self, queue: &mut EventQueue, meter: &mut Meter, node: NodeIndex, output: &Output) {
+    pub fn watch_output(
+        &mut self,
+        queue: &mut EventQueue,
+        meter: &mut Meter,
+        node: NodeIndex,
+        output: &Output,
+    ) {
         if let Some(event) = trigger_of(node.id(), output) {
             self.on_trigger(queue, meter, node, event);
         }
@@ -109,10 +115,8 @@ impl Faults {
             let part = self.log.part(origin, &fault);
             let delay_ns = fault.at().ns();
             self.healing.note_possible_loss(queue.now(), &fault, delay_ns);
-            queue.schedule_at(
-                queue.now().saturating_add(delay_ns),
-                Event::PartOfFault(part, Box::new(fault)),
-            );
+            queue
+                .schedule_at(queue.now().saturating_add(delay_ns), Event::PartOfFault(part, Box::new(fault)));
         }
     }
 }

@@ -8,8 +8,8 @@ use crate::run::faults::target::{FaultTarget, Stop};
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::Origin;
 use crate::world::disk::errors::DiskErrors;
+use crate::world::event_queue::Origin;
 use crate::world::network::{LinkFailure, LinkFault, Network};
 use crate::world::nodes::process::Downtime;
 

@@ -13,8 +13,8 @@ use super::router::Router;
 use super::store::{Outcome, Request};
 use crate::streams::Component;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::event_seeds::{DiskWork, EventPlace, Subject};
 use crate::world::disk::errors::DiskErrors;
+use crate::world::event_queue::event_seeds::{DiskWork, EventPlace, Subject};
 use crate::world::nodes::process::Downtime;
 
 /// A node. Its maps have an entry for each group that it belongs to.

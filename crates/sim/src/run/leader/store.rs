@@ -71,7 +71,12 @@ impl Store {
             outcome.record.as_ref().map_or((0, None), |record| (record.version, Some(record.write)));
         if let Some(put) = request.put.as_ref().filter(|put| put.condition.admits(present)) {
             let write = put.write;
-            let record = Rc::new(Record { version: version + 1, write, request: request.id, value: put.value.clone() });
+            let record = Rc::new(Record {
+                version: version + 1,
+                write,
+                request: request.id,
+                value: put.value.clone(),
+            });
             self.records.insert(request.key, Rc::clone(&record));
             self.effects.push(write);
             outcome = Outcome { record: Some(record), has_written: true };

@@ -22,8 +22,8 @@ use crate::trace::{
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::workload::Clients;
-use crate::world::event_queue::{EventQueue, Event};
 use crate::world::clock::since_epoch;
+use crate::world::event_queue::{Event, EventQueue};
 use crate::world::nodes::Nodes;
 
 impl Scenario {

@@ -10,7 +10,7 @@ use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::{EventQueue, Event, Origin};
+use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nodes::Nodes;
 use crate::world::nodes::process::Process;
 

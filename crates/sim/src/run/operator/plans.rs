@@ -10,7 +10,7 @@ use crate::run::faults::fault_log::Strike;
 use crate::scenario::counter::Counter;
 use crate::scenario::faults::Fault;
 use crate::util::node_index::NodeIndex;
-use crate::world::event_queue::{EventQueue, Event, Origin};
+use crate::world::event_queue::{Event, EventQueue, Origin};
 use crate::world::nodes::process::Process;
 
 /// Short, because the copying phase can be over in a fraction of a second.

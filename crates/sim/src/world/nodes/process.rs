@@ -120,8 +120,10 @@ impl Process {
         self.node.as_ref().map(Node::status)
     }
 
-/// Returns whether the node has been running ever since its start with this number.
-pub fn runs_since(&self, start: u32) -> bool { self.starts == start && self.node.is_some() }
+    /// Returns whether the node has been running ever since its start with this number.
+    pub fn runs_since(&self, start: u32) -> bool {
+        self.starts == start && self.node.is_some()
+    }
 
     pub fn is_gone(&self) -> bool {
         let own = self.status().and_then(|status| status.cluster().status(status.node()));

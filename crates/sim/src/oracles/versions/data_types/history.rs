@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::internal::context_time;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::internal::context_time;
 use cartwheel_core::replica::Write;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_spec::{Action, History, Seen, Time};
@@ -33,7 +33,7 @@ impl Execution {
     /// Describes the execution in which a coordinator holding `before` created `version` for `write`.
     pub fn new(number: usize, write: &Write, before: &Siblings, version: &Version) -> Self {
         // If clocks are compared, an update's context carries its coordinator's time.
-let times = [write.written_at.0, context_time(&write.context).unwrap_or(write.written_at).0];
+        let times = [write.written_at.0, context_time(&write.context).unwrap_or(write.written_at).0];
         // An assignment is ordered after its coordinator's earlier ones, and another node's clock may have
         // expired a value.
         let known_times = [version.dot.counter, latest_expiry(before)];
