@@ -33,7 +33,6 @@ use cartwheel_core::membership::StoreMark;
 use cartwheel_core::message::{ForwardMessage, ReplicaMessage};
 use cartwheel_core::ring::{Partition, RingVersion};
 use cartwheel_core::storage::Ticket;
-use cartwheel_core::version::Policy;
 use cartwheel_core::{
     AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientReply, InvalidRequest, Key,
 };
@@ -163,7 +162,7 @@ pub(crate) struct Oracle {
 impl Oracle {
     pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
-        let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
+        let policy = cluster.policy();
         let ignores_owners = matches!(scenario.flaw, Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock));
         Self {
             findings: Findings::new(policy),

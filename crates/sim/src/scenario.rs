@@ -34,6 +34,7 @@ mod visits;
 mod workload;
 mod write;
 
+use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
@@ -220,6 +221,10 @@ impl ClusterSpec {
     /// read repair.
     pub fn converges(&self) -> bool {
         self.anti_entropy || self.read_repair
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        if self.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings }
     }
 
     fn default_n() -> u8 {

@@ -6,7 +6,6 @@ use cartwheel_check::{Exemption, Violation, ViolationKind};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::Indexer;
 use cartwheel_core::replica::{Write, WriteContent};
-use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
 use cartwheel_core::{Answer, Key};
 
@@ -70,7 +69,7 @@ impl Oracle {
             for problem in log.check(key, &history, state) {
                 // Only a counter without a bucket type can lose its siblings through a change of bucket
                 // properties.
-                if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.period(key).is_some() {
+                if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.contains(key) {
                     self.findings.exempt(Exemption::OneValueBucket);
                 } else {
                     self.findings

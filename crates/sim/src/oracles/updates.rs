@@ -19,7 +19,7 @@ use crate::oracles::evidence::facts::KeyFact;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
-use crate::workload::{Truth, WriteSet};
+use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
@@ -113,7 +113,7 @@ impl Oracle {
     ) {
         self.note_stored(snapshot.at_ns, node, key, before, change);
         self.follow_hints(snapshot, node, key, update, &change.siblings);
-        if self.findings.one_value.period(key).is_some() {
+        if self.findings.one_value.contains(key) {
             let incoming_writes =
                 incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
             self.undo.on_update((snapshot, node), key, incoming_writes, &change.siblings, &mut self.findings);
@@ -208,7 +208,7 @@ impl Oracle {
     fn note_spent_tombstones(&mut self, truth: &Truth, key: &Key, before: &Siblings, after: &Siblings) {
         if let Some(spent) = self.contexts.on_replaced(truth, key, before, after) {
             self.known.reaped_tombstones.on_replaced_unread(key, &spent);
-            self.known.losses.spent.get_or_insert_with(key.clone(), WriteSet::default).join(&spent);
+            self.known.losses.spent.get_or_default(key.clone()).join(&spent);
         }
     }
 
@@ -367,7 +367,7 @@ impl Oracle {
             self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
         }
         self.expiry.on_dot_issued((snapshot.at_ns, key), id, write, &mut self.findings);
-        let keeps_one_value = self.findings.one_value.period(key).is_some();
+        let keeps_one_value = self.findings.one_value.contains(key);
         let is_forgotten = |since_ns| {
             self.known.losses.is_lost_since(since_ns, node.id(), key)
                 || self.known.losses.is_dropped_since(since_ns, node.id(), key)

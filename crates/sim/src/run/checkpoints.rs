@@ -93,7 +93,7 @@ impl Checkpoint {
             let carried = held.iter().filter_map(|write| truth.latest_acknowledged_in(*write));
             held.iter().copied().chain(carried).for_each(|write| checkpoint.keep(truth, write));
             // If a single version wins, the writes that only the losers had seen are lost.
-            if run.oracle.findings.one_value.period(key).is_some() {
+            if run.oracle.findings.one_value.contains(key) {
                 truth.first_disputed(&held).into_iter().for_each(|write| checkpoint.keep(truth, write));
             }
         }
@@ -160,7 +160,7 @@ impl Checkpoint {
         for write in run.clients.history().acked() {
             if let Some(key) = truth.key_of(write.id)
                 && until_ns.get(&key).is_some_and(|ns| *ns < write.ended_ns)
-                && one_value.period(&keys[key]).is_some()
+                && one_value.contains(&keys[key])
             {
                 self.keep(truth, write.id);
             }

@@ -8,7 +8,7 @@ use cartwheel_check::{
     Outage, Outcome, Part, ServiceLog, Verdict, Violation, ViolationKind, judge_guarantees, judge_service,
 };
 use cartwheel_core::Key;
-use cartwheel_core::version::{Policy, Siblings, Version};
+use cartwheel_core::version::{Policy, Siblings};
 
 use super::checkpoints::Checkpoints;
 use crate::oracles::Oracle;
@@ -91,7 +91,7 @@ impl Evidence<'_> {
     }
 
     fn first_hint_left(&self) -> Option<Violation> {
-        for (process, node) in self.nodes.indexed().filter(|(process, _)| process.exists) {
+        for (process, node) in self.nodes.existing_processes() {
             for (home, keys) in &process.disk.hint_index {
                 let Some(key) = keys.first() else { continue };
                 let facts = Violation::of(ViolationKind::HintLeft).key(key).node(node.number());
@@ -150,8 +150,7 @@ impl Evidence<'_> {
     /// Returns the final state of each key: per home if `is_by_home`, otherwise merged across its homes.
     fn copies(&self, is_by_home: bool) -> Copies {
         let ring = self.nodes.latest_ring();
-        let policy =
-            if self.scenario.cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
+        let policy = self.scenario.cluster.policy();
         let mut copies = Copies::new();
         for key in self.clients.keys() {
             let states = self.nodes.home_states(&ring, key);

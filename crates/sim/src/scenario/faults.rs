@@ -332,6 +332,10 @@ impl Fault {
         self.times().1
     }
 
+    pub(crate) fn lasts_ns(&self) -> Option<u64> {
+        Some(self.clone().lasts_mut()?.ns())
+    }
+
     fn times(&mut self) -> (&mut Span, Option<&mut Span>) {
         match self {
             Self::Crash { at, lasts, .. }

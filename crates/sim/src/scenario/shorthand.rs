@@ -4,10 +4,10 @@ use cartwheel_toml::{Problem, ValueError, value_at};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::Span;
 use super::faults::Fault;
 use super::file::Scenario;
 use super::further_keys::FURTHER_PATHS;
-use super::{FurtherKeys, Span};
 
 pub(super) const WORKLOADS: [&str; 5] = ["cart", "registers", "counters", "data_types", "ycsb"];
 
@@ -202,9 +202,8 @@ impl Scenario {
             self.cluster.spares = joiners.max().unwrap_or(0).saturating_sub(self.cluster.nodes);
         }
         if lacks("duration") {
-            let ends = self.fault.iter().map(|fault| {
-                fault.at().ns().saturating_add(fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns()))
-            });
+            let ends =
+                self.fault.iter().map(|fault| fault.at().ns().saturating_add(fault.lasts_ns().unwrap_or(0)));
             let last_ns = ends.chain(self.visit.iter().map(|visit| visit.at.ns())).max().unwrap_or(0);
             self.duration = self.duration.max(Span::from_ns(last_ns.saturating_add(TAIL.ns())));
         }

@@ -74,9 +74,23 @@ impl Rings {
 }
 
 impl<'a> ClusterSnapshot<'a> {
+    pub fn process(&self, node: NodeId) -> &'a Process {
+        &self.processes[NodeIndex::from_id(node).position()]
+    }
+
+    /// Returns the processes that are not [gone](Process::is_gone).
+    pub fn remaining(&self) -> impl Iterator<Item = &'a Process> + use<'a> {
+        self.processes.iter().filter(|process| !process.is_gone())
+    }
+
+    /// Returns the disks of all nodes that exist.
+    pub fn disks(&self) -> impl Iterator<Item = &'a Disk> + use<'a> {
+        self.processes.iter().filter(|process| process.exists).map(|process| &process.disk)
+    }
+
     /// Returns `node`'s disk, even while the node is down.
     pub fn disk(&self, node: NodeId) -> &'a Disk {
-        &self.processes[NodeIndex::from_id(node).position()].disk
+        &self.process(node).disk
     }
 
     /// Returns `None` while `node` is down.
@@ -85,7 +99,7 @@ impl<'a> ClusterSnapshot<'a> {
     }
 
     pub fn monotonic_time(&self, node: NodeId) -> Instant {
-        self.processes[NodeIndex::from_id(node).position()].clock.read(self.at_ns).monotonic
+        self.process(node).clock.read(self.at_ns).monotonic
     }
 
     /// Returns the status of every running node.

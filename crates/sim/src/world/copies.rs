@@ -29,7 +29,7 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns the durable state of `key` on each disk of the cluster that can read it.
     pub fn readable_copies(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
-        let disks = self.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
+        let disks = self.disks();
         // A copy that its node has dropped disappears with the next sync.
         disks.filter(|disk| !disk.is_damaged(key) && !disk.read(key).is_empty()).map(|disk| disk.durable(key))
     }

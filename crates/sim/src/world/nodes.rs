@@ -80,6 +80,15 @@ impl Nodes {
         self.iter().zip(self.indexes())
     }
 
+    pub fn existing_processes(&self) -> impl Iterator<Item = (&Process, NodeIndex)> {
+        self.indexed().filter(|(process, _)| process.exists)
+    }
+
+    /// Returns the processes that are not [gone](Process::is_gone).
+    pub fn remaining(&self) -> impl Iterator<Item = &Process> {
+        self.iter().filter(|process| !process.is_gone())
+    }
+
     pub fn snapshot<'a>(
         &'a self,
         queue: &'a EventQueue,
@@ -145,9 +154,7 @@ impl Nodes {
     }
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
-        let status = self
-            .repairs_only_n_val
-            .then(|| self.iter().filter(|process| !process.is_gone()).find_map(Process::status));
+        let status = self.repairs_only_n_val.then(|| self.remaining().find_map(Process::status));
         let homes = status.flatten().map_or(u8::MAX, |status| status.effective_props_of_key(key).n);
         let mut states = self.home_states(ring, key).take(homes.into()).map(|(_, state)| state);
         states.next().is_none_or(|first| states.all(|state| first.is_same_set(state)))

@@ -119,7 +119,7 @@ impl Facts {
 
     /// Records a fault. `end_ns` is when all faults end at the latest.
     pub fn on_fault(&mut self, now_ns: u64, fault: &Fault, end_ns: u64) {
-        let lasts_ns = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
+        let lasts_ns = fault.lasts_ns().unwrap_or(0);
         let until_ns = now_ns.saturating_add(lasts_ns).min(end_ns).max(now_ns);
         match *fault {
             Fault::DiskStall { node, .. } => self.on_stall(NodeIndex::from_number(node), now_ns, until_ns),
@@ -171,7 +171,7 @@ impl Facts {
     /// Extends a fault until its node is serving again and the data movement it caused has finished.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         let now_ns = snapshot.at_ns;
-        let is_disturbed = snapshot.processes.iter().filter(|process| !process.is_gone()).any(|process| {
+        let is_disturbed = snapshot.remaining().any(|process| {
             let moves_data = process
                 .status()
                 .is_some_and(|status| status.recovering() > 0 || status.cluster().ring.phase().is_some());

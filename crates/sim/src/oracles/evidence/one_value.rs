@@ -88,11 +88,7 @@ impl OneValueBuckets {
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
         for (bucket, period) in &mut self.periods {
             let key = Key::new(bucket, b"any");
-            let mut statuses = snapshot
-                .processes
-                .iter()
-                .filter(|process| !process.is_gone())
-                .map(|process| process.status());
+            let mut statuses = snapshot.remaining().map(|process| process.status());
             let is_open = *period.end() == u64::MAX;
             let keeps_one = statuses.any(|status| {
                 status.map_or(is_open, |status| {
@@ -139,7 +135,7 @@ impl OneValueBuckets {
     pub fn may_have_dropped(&self, key: &Key, missing: Missing<'_>) -> bool {
         let safe = || self.keys.get(key).into_iter().flat_map(|rivalry| &rivalry.safe);
         let is_safe = |dot| safe().any(|(_, safe)| *safe == dot);
-        self.period(key).is_some()
+        self.contains(key)
             && !match missing {
                 Missing::Write(write) => safe().any(|(safe, _)| *safe == Some(write)),
                 Missing::State(state) => state.versions().iter().all(|version| is_safe(version.dot)),
@@ -151,5 +147,10 @@ impl OneValueBuckets {
     pub fn period(&self, key: &Key) -> Option<RangeInclusive<u64>> {
         let of_type = if self.is_default { Some(0) } else { self.types.get(key.bucket_type()).copied() };
         of_type.map(|since_ns| since_ns..=u64::MAX).or_else(|| self.periods.get(key.bucket()).cloned())
+    }
+
+    /// Returns whether the bucket of `key` may have kept a single value at any time.
+    pub fn contains(&self, key: &Key) -> bool {
+        self.period(key).is_some()
     }
 }

@@ -13,7 +13,6 @@ use crate::oracles::Findings;
 use crate::oracles::evidence::losses::Losses;
 use crate::oracles::findings::found;
 use crate::scenario::promise::Promise;
-use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -70,9 +69,7 @@ impl OperatorActOracle {
         else {
             return;
         };
-        let is_lost = |node: NodeId| {
-            losses.has_lost(node) || !snapshot.processes[NodeIndex::from_id(node).position()].exists
-        };
+        let is_lost = |node: NodeId| losses.has_lost(node) || !snapshot.process(node).exists;
         for &(node, call, member) in &self.second_leaves {
             let is_acknowledged = !self.calls.contains(&(node, call));
             if is_acknowledged && !is_lost(node) && last.status(member) == Some(MemberStatus::Member) {

@@ -100,7 +100,7 @@ impl RingConvergeOracle {
     }
 
     pub fn check_node(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        let process = &snapshot.processes[NodeIndex::from_id(node).position()];
+        let process = snapshot.process(node);
         let Some(running) = &process.node else { return };
         let now = MembershipView::of(process.starts, running.status().cluster());
         let before = self.views.insert(node, now.clone());

@@ -20,7 +20,6 @@ use crate::oracles::findings::{found, number};
 use crate::oracles::requests::durable::{Claim, covers};
 use crate::oracles::versions::ledger::LedgerOracle;
 use crate::scenario::promise::Promise;
-use crate::util::node_index::NodeIndex;
 use crate::util::words::{join, seconds};
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -127,6 +126,5 @@ let at = seconds(snapshot.at_ns);
 
 /// Returns whether `node` was destroyed, or any node considers it gone.
 fn is_gone(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
-    !snapshot.processes[NodeIndex::from_id(node).position()].exists
-        || snapshot.statuses().any(|status| status.cluster().is_gone(node))
+    !snapshot.process(node).exists || snapshot.statuses().any(|status| status.cluster().is_gone(node))
 }

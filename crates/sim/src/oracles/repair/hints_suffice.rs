@@ -22,7 +22,6 @@ use crate::oracles::findings::found;
 use crate::oracles::requests::quorum::NodeKnowledge;
 use crate::scenario::file::Scenario;
 use crate::scenario::promise::Promise;
-use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -111,7 +110,7 @@ impl HintsSufficeOracle {
     /// healthy throughout.
     fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
         while let Some(mut put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
-            let coordinator = &snapshot.processes[NodeIndex::from_id(put.coordinator).position()];
+            let coordinator = snapshot.process(put.coordinator);
             let has_worked =
                 coordinator.well_since(snapshot.at_ns).is_some_and(|since| since <= put.received_ns);
             put.unhinted = nodes_since(self.refused_hints.get(&put.key), put.received_ns).collect();

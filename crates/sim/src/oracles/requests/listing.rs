@@ -178,7 +178,7 @@ impl ListingOracle {
         findings.count(Promise::ListingTruth, usize::from(*is_last));
         let is_in_order = running.returned.last().into_iter().chain(entries).is_sorted_by(|a, b| a < b);
         running.returned.extend(entries.iter().cloned());
-        for key in running.hidden.iter().filter(|key| findings.one_value.period(key).is_some()) {
+        for key in running.hidden.iter().filter(|key| findings.one_value.contains(key)) {
             running.required.remove(key);
             running.required_of_first_homes.remove(key);
         }
@@ -292,7 +292,7 @@ impl ActiveListing {
         self.permitted = lasting.map(|(key, _)| key.clone()).collect();
         for (key, state) in states {
             let state = state.expired(expiry.latest_wall);
-            if !state.is_found() || (is_hidden(&state) && findings.one_value.period(key).is_some()) {
+            if !state.is_found() || (is_hidden(&state) && findings.one_value.contains(key)) {
                 self.required.remove(key);
                 self.required_of_first_homes.remove(key);
             }
@@ -389,9 +389,8 @@ impl ActiveListing {
 
 /// Returns the states of `keys` that have a value, on all disks, now or after a crash.
 fn states_of(snapshot: &ClusterSnapshot<'_>, keys: &BTreeSet<Key>) -> Vec<(Key, Siblings)> {
-    let disks = snapshot.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
     let states = keys.iter().flat_map(|key| {
-        disks.clone().flat_map(move |disk| [(key, disk.read(key)), (key, disk.durable(key))])
+        snapshot.disks().flat_map(move |disk| [(key, disk.read(key)), (key, disk.durable(key))])
     });
     let mut states = Vec::from_iter(states.filter(|(_, state)| state.is_found()));
     states.dedup();
@@ -402,7 +401,7 @@ fn states_of(snapshot: &ClusterSnapshot<'_>, keys: &BTreeSet<Key>) -> Vec<(Key, 
 fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
     let is_stored = |key: &Key| snapshot.processes.iter().any(|process| process.disk.record(key).is_some());
     let mut keys: Vec<&Key> = Vec::new();
-    for disk in snapshot.processes.iter().filter(|process| process.exists).map(|process| &process.disk) {
+    for disk in snapshot.disks() {
         keys.extend(disk.found_keys().map(|(key, _)| key));
         keys.extend(disk.unsynced_keys().filter(|key| disk.durable(key).is_found() && is_stored(key)));
     }

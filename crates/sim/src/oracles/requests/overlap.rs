@@ -222,7 +222,7 @@ let by = join(&answer.by, "+");
             let status = process.status().filter(|status| status.serves() && status.membership_idle())?;
             (status.handoff_open() + status.fetches() == 0).then(|| status.oldest_ring())
         };
-        let rings = snapshot.processes.iter().filter(|process| !process.is_gone()).map(resting_ring);
+        let rings = snapshot.remaining().map(resting_ring);
         if self.is_contested && matches!(Vec::from_iter(BTreeSet::from_iter(rings))[..], [Some(_)]) {
             self.is_contested = false;
             self.acked.change_each(|acked| Arc::make_mut(acked).exempt_all(Exemption::RivalRings));

@@ -21,7 +21,6 @@ use crate::oracles::findings::found;
 use crate::oracles::versions::reaped_tombstones::ReapedTombstones;
 use crate::scenario::promise::Promise;
 use crate::util::lookup::Lookup;
-use crate::util::node_index::NodeIndex;
 use crate::util::words::{join, seconds};
 use crate::workload::Truth;
 use crate::workload::changes::has_seen;
@@ -93,8 +92,7 @@ impl QuorumOracle {
         let at_ns = snapshot.at_ns;
         let key = request.key.clone();
         let Some(status) = snapshot.status(node) else { return };
-        if !status.serves() || snapshot.processes[NodeIndex::from_id(node).position()].config.compares_clocks
-        {
+        if !status.serves() || snapshot.process(node).config.compares_clocks {
             self.waiting.insert((node, request.call), request.op.clone());
         }
         let (needs, notfound_ok) = needs_of(&request.op, &props_of(&request.op, &status, &key));
@@ -197,7 +195,7 @@ impl QuorumOracle {
         // Nodes send full states, so a node with the write has everything that its coordinator held at the
         // time.
         let state = &answer.siblings;
-        let hides_versions = answer.seen.is_some() && findings.one_value.period(&key).is_some();
+        let hides_versions = answer.seen.is_some() && findings.one_value.contains(&key);
         let shown = (state, if hides_versions { Policy::OneValue } else { Policy::KeepSiblings });
         let has_acknowledged = |by| replica_requests.has_acknowledged(node, by, &key, shown);
         let homes = snapshot.first_homes(&key, needs.n);
@@ -250,7 +248,7 @@ impl QuorumOracle {
         get.needs = get.needs.relaxed_for(n);
         let homes = snapshot.first_homes(&get.key, get.needs.n);
         findings.count(Promise::QuorumTruth, 1);
-        let keeps_one_value = findings.one_value.period(&get.key).is_some();
+        let keeps_one_value = findings.one_value.contains(&get.key);
         if let Some(problem) = find_get_problem(losses, snapshot.truth, &get, &homes, answer, keeps_one_value)
         {
             let facts =
@@ -374,7 +372,7 @@ pub fn check_n_in_force(
     findings: &mut Findings,
 ) {
     let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else { return };
-    let w = snapshot.processes[NodeIndex::from_id(node).position()].config.w;
+    let w = snapshot.process(node).config.w;
     let n = cluster.homes_per_get();
     let copies = answer.by.len();
     if cluster.props.is_empty()

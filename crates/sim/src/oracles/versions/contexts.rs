@@ -109,7 +109,7 @@ impl ContextOracle {
         client_view::check(snapshot.at_ns, call.0, &key, answer, findings);
         // The context of a single-value bucket is meant to cover the versions it hides.
         if self.writes.get(&key).is_none()
-            || findings.skip_if(findings.one_value.period(&key).is_some(), Skip::OneValue)
+            || findings.skip_if(findings.one_value.contains(&key), Skip::OneValue)
         {
             return;
         }

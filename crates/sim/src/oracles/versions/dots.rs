@@ -75,7 +75,7 @@ impl DotOracle {
                 format!("{node} issued {dot} for {key} at {second}, but it had identified another write since {first}")
             });
         }
-        let last = self.last.get_or_insert_with((key.clone(), first_lane(dot.actor)), || 0);
+        let last = self.last.get_or_default((key.clone(), first_lane(dot.actor)));
         let before = std::mem::replace(last, dot.counter);
         if dot.counter != before + 1 && !(may_skip && dot.counter > before) {
             let facts = found(ViolationKind::Miscounted, node.id(), at_ns)

@@ -251,7 +251,7 @@ impl ExpiryOracle {
             return;
         };
         let began_ns = snapshot.at_ns;
-        let process = &snapshot.processes[NodeIndex::from_id(node).position()];
+        let process = snapshot.process(node);
         let timeout = request.timeout.unwrap_or(process.config.request_timeout);
         // Waiting for the node to start counts against the same timeout.
         if timeout / 4 < process.config.replica_timeout || !process.takes_part(began_ns) {

@@ -68,7 +68,7 @@ impl GrowthOracle {
         };
 
         let actor = first_lane(dot.actor);
-        let last = self.actors.get_or_insert_with((node, key.clone()), || None).replace(actor);
+        let last = self.actors.get_or_default((node, key.clone())).replace(actor);
         if let Some(last) =
             last.filter(|last| *last != actor && (last.store, last.boot) == (actor.store, actor.boot))
         {

@@ -272,8 +272,7 @@ impl LedgerOracle {
             self.0.iter().filter(|(_, account)| !account.is_shared)
         {
             let held = entries::of(&held_by_members(snapshot, key));
-            let present =
-                if findings.one_value.period(key).is_some() { claims.latest } else { claims.present };
+            let present = if findings.one_value.contains(key) { claims.latest } else { claims.present };
             let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) { 0 } else { claims.absent };
             for (promise, cases, wrong, what) in [
                 (
@@ -354,7 +353,7 @@ fn entries_that_may_remain<'a>(stored: &Siblings, in_flight: impl Iterator<Item 
 }
 
 fn held_by_members(snapshot: &ClusterSnapshot<'_>, key: &Key) -> Siblings {
-    let members = snapshot.processes.iter().filter(|process| !process.is_gone());
+    let members = snapshot.remaining();
     merged(members.map(|process| process.disk.read(key)))
 }
 

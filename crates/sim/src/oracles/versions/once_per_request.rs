@@ -84,7 +84,7 @@ impl OncePerRequestOracle {
 
     pub fn on_client_request(&mut self, node: NodeId, request: RequestId) {
         self.by_clients.insert((request, node), ());
-        *self.times_asked.get_or_insert_with((request, node), || 0) += 1;
+        *self.times_asked.get_or_default((request, node)) += 1;
     }
 
     /// Called when `node` asks `to` to coordinate the request. If `node` received it several times, it may
@@ -94,7 +94,7 @@ impl OncePerRequestOracle {
         let asked = self.times_asked.get(&(request, node)).copied().unwrap_or(0);
         let may_ask = asked > 1 || !self.dots.get(&request).is_some_and(has_coordinated);
         if may_ask && self.by_clients.get(&(request, node)).is_some() {
-            *self.times_asked.get_or_insert_with((request, to), || 0) += 1;
+            *self.times_asked.get_or_default((request, to)) += 1;
         }
     }
 

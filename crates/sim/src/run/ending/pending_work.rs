@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::iter;
 
+use cartwheel_core::Status;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::{Key, Status};
 
 use self::WorkKind::{Expiry, Other, Storage};
 use crate::scenario::file::Scenario;
@@ -40,8 +40,8 @@ impl Work {
 
 /// Describes the pending work lazily, because most callers only ask whether there is any.
 pub fn work_in_cluster(scenario: &Scenario, queue: &EventQueue, nodes: &Nodes) -> impl Iterator<Item = Work> {
-    let existing = nodes.indexed().filter(|(process, _)| process.exists);
-    let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, queue, nodes, process, node));
+    let of_nodes =
+        nodes.existing_processes().flat_map(|(process, node)| work_of(scenario, queue, nodes, process, node));
     // This check comes last, because it is the slowest.
     let disagree = iter::once_with(|| nodes.cluster_states_agree())
         .filter(|agree| !agree)
@@ -101,13 +101,12 @@ fn wall_time_near_deadline(
     nodes: &Nodes,
     process: &Process,
 ) -> WallTime {
-    let remaining = nodes.iter().filter(|other| !other.is_gone());
     let settle_ns = scenario.settle.ns();
     let end_ns = scenario.duration.ns().saturating_add(settle_ns - settle_ns / 8).max(queue.now());
     if !process.config.compares_clocks {
         return process.clock.read(end_ns).wall;
     }
-    let mut times: Vec<WallTime> = remaining.map(|other| other.clock.read(end_ns).wall).collect();
+    let mut times: Vec<WallTime> = nodes.remaining().map(|other| other.clock.read(end_ns).wall).collect();
     times.sort_unstable();
     times[(times.len() - 1) / 2]
 }

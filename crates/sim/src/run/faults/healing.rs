@@ -58,8 +58,7 @@ impl Healing {
                 && !process.disk.has_lied
                 && !process.disk.has_damaged_records()
         };
-        let is_steady =
-            now_ns >= self.earliest_ns && nodes.iter().filter(|process| !process.is_gone()).all(is_healthy);
+        let is_steady = now_ns >= self.earliest_ns && nodes.remaining().all(is_healthy);
         if !is_steady {
             return false;
         }

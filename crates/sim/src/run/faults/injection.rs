@@ -42,7 +42,7 @@ impl Simulator<'_> {
     /// running.
     fn census(&self) -> Census {
         let now_ns = self.queue.now();
-        let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
+        let existing = self.nodes.existing_processes();
         let is_steady = |process: &Process| {
             process.node.is_some() && process.downtime.is_steady(now_ns) && !process.is_gone()
         };

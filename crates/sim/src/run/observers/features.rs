@@ -110,7 +110,7 @@ impl Features {
     }
 
     pub fn end_moment(&mut self, now_ns: u64, nodes: &Nodes) {
-        for process in nodes.iter().filter(|process| !process.is_gone()) {
+        for process in nodes.remaining() {
             match process.status().map(|status| status.cluster()) {
                 None => self.note(Feature::NodeDown),
                 Some(cluster) if cluster.wanted_n() > cluster.homes_per_get() => {

@@ -173,7 +173,7 @@ impl Meter {
         let returned = clients.plain_read(request)?;
         let key = &clients.keys()[request.key];
         let shown = oracle.reaped_tombstones().shown_by(clients.truth(), key, returned);
-        let keeps_one_value = oracle.findings.one_value.period(key).is_some();
+        let keeps_one_value = oracle.findings.one_value.contains(key);
         Some(clients.measure_get(request, returned, shown, keeps_one_value))
     }
 

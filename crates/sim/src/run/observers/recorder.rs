@@ -457,7 +457,7 @@ impl Recorder {
 
     pub fn record_fault(&mut self, snapshot: &ClusterSnapshot<'_>, fault: &Fault) {
         let text = describe::fault(fault);
-        let lasts = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
+        let lasts = fault.lasts_ns().unwrap_or(0);
         let at_ns = snapshot.at_ns;
         let nodes = fault.nodes();
         let until_ns = at_ns.saturating_add(lasts);

@@ -128,7 +128,7 @@ impl StoppedRun<'_> {
             let mut digests: Vec<_> =
                 self.nodes.home_states(ring, key).map(|(_, state)| state.digest()).collect();
             digests.dedup();
-            let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
+            let existing = self.nodes.existing_processes();
             let copies = existing
                 .map(|(process, node)| (node, process.disk.read(key)))
                 .filter(|(_, state)| !state.is_empty())

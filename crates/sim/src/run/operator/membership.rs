@@ -219,7 +219,7 @@ impl Operator {
                     status.cluster().status(task.node.id()) == Some(MemberStatus::Member)
                 })
             };
-            let mut remaining = console.nodes.iter().filter(|process| !process.is_gone());
+            let mut remaining = console.nodes.remaining();
             if was_made && task.change.is_forced() && remaining.all(still_lists_it) {
                 task.step = Step::Stage;
                 self.schedule_attempt(console.queue, index, 0);
@@ -259,7 +259,7 @@ fn is_lost_unheard(console: &Console<'_>, node: NodeIndex) -> bool {
         |other: &Process| other.status().is_some_and(|status| status.cluster().status(node.id()).is_none());
     !console.queue.is_fault_phase()
         && !console.nodes[node].exists
-        && console.nodes.iter().filter(|other| !other.is_gone()).all(is_unaware)
+        && console.nodes.remaining().all(is_unaware)
 }
 
 impl MembershipTask {

@@ -83,7 +83,7 @@ fn of_fault(fault: &Fault) -> Vec<(&'static str, Value)> {
         json!(fault).as_object().and_then(|whole| whole.values().next().cloned()).unwrap_or_default();
     settings.as_object_mut().map(|settings| settings.remove("at"));
     let mut entries = vec![("nodes", names(&nodes)), ("settings", settings)];
-    entries.extend(fault.clone().lasts_mut().map(|lasts| ("lasts_ns", json!(lasts.ns()))));
+    entries.extend(fault.lasts_ns().map(|ns| ("lasts_ns", json!(ns))));
     entries
 }
 

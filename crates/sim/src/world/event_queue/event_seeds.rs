@@ -117,7 +117,7 @@ impl EventSeeds {
             self.interval = interval;
             self.counts.clear();
         }
-        let count = self.counts.get_or_insert_with(event, || 0);
+        let count = self.counts.get_or_default(event);
         *count += 1;
         EventSeed(mix(event, *count))
     }

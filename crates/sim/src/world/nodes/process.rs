@@ -8,7 +8,6 @@ use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;
-use cartwheel_core::version::Policy;
 use cartwheel_core::{Config, NodeConfig, RepairMechanisms, Status};
 
 use super::connections::Connections;
@@ -229,7 +228,7 @@ fn base_config(scenario: &Scenario, ring: Ring) -> Config {
         n: cluster.n,
         r: cluster.r.0,
         w: cluster.w.0,
-        policy: if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings },
+        policy: cluster.policy(),
         read_policy: scenario.read_policy(),
         request_timeout: cluster.request_timeout.duration(),
         replica_timeout: cluster.replica_timeout.duration(),

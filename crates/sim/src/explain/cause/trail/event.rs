@@ -80,7 +80,7 @@ impl Event {
 
     /// Returns the time at which a fault ends.
     pub fn ends_ns(&self) -> u64 {
-        let lasts_ns = self.fault().and_then(|fault| Some(fault.clone().lasts_mut()?.ns()));
+        let lasts_ns = self.fault().and_then(Fault::lasts_ns);
         self.at_ns.saturating_add(lasts_ns.unwrap_or(0))
     }
 

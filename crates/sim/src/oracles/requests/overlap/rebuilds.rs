@@ -14,7 +14,6 @@ use crate::oracles::Oracle;
 use crate::oracles::evidence::one_value::Missing;
 use crate::oracles::findings::found;
 use crate::scenario::promise::Promise;
-use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
@@ -26,7 +25,7 @@ impl Oracle {
         partition: Partition,
     ) {
         let Some(ring) = snapshot.ring(node) else { return };
-        let process = &snapshot.processes[NodeIndex::from_id(node).position()];
+        let process = snapshot.process(node);
         let is_fetched = |key: &&Key| {
             ring.partition(key.token()) == partition
                 && !process.disk.is_damaged(key)
