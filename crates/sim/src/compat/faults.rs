@@ -2,7 +2,6 @@
 
 use super::serde_as_open;
 use cartwheel_core::internal::{Frozen, frozen_enum};
-use serde::{Deserialize, Serialize};
 
 use crate::internal;
 use crate::scenario::faults::released::{DiskDamage, Stall, Trigger};

@@ -7,7 +7,7 @@ use cartwheel_core::internal::Update;
 use cartwheel_core::replica::Write;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Context, Expiry, Value, Version};
+use cartwheel_core::version::{Context, Expiry, Policy, Value, Version};
 
 use super::evidence::one_value::Missing;
 use super::test_history::{TestHistory, dot, key, siblings, version};
