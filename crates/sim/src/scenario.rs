@@ -1,4 +1,5 @@
 //! Scenario files: TOML descriptions of a cluster, its network, a workload, faults and the expected result.
+//! The counters and invariants that an expectation can name are also defined here.
 
 mod application;
 mod checks;
@@ -33,14 +34,16 @@ mod visits;
 mod workload;
 mod write;
 
+use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
 pub use self::connections::FurtherNetworkKeys;
 pub use self::counter::released::Counter;
+pub use self::faults::released::{DiskDamage, Stall, Trigger};
 pub use self::promise::released::Promise;
 #[doc(hidden)]
-pub use crate::compat::faults::{DiskDamage, Fault, FaultKind, NemesisSpec, Stall, Trigger};
+pub use crate::compat::faults::{Fault, FaultKind, NemesisSpec};
 #[doc(hidden)]
 pub use crate::compat::former_names::Deed;
 #[doc(hidden)]
@@ -218,6 +221,10 @@ impl ClusterSpec {
     /// read repair.
     pub fn converges(&self) -> bool {
         self.anti_entropy || self.read_repair
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        if self.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings }
     }
 
     fn default_n() -> u8 {

@@ -6,11 +6,11 @@ use cartwheel_check::{Exemption, Violation, ViolationKind};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::Indexer;
 use cartwheel_core::replica::{Write, WriteContent};
-use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
 use cartwheel_core::{Answer, Key};
 
 use super::Oracle;
+use super::updates::coordinator_time;
 use super::versions::change_log::ChangeLog;
 use crate::scenario::promise::Promise;
 
@@ -32,8 +32,7 @@ impl Oracle {
     ) {
         match &write.value {
             WriteContent::Changed(_) if self.data_types.is_of_application || self.ledger.is_shared(key) => {
-                // An update's context carries its coordinator's time minus one microsecond.
-                let now = WallTime(write.context.0.latest().0 + 1);
+                let now = coordinator_time(write);
                 self.expiry.on_change(key, before, now, &mut self.findings);
                 let log = self.change_logs.entry(key.clone()).or_default();
                 log.note_expired(&before.expired(now));
@@ -70,7 +69,7 @@ impl Oracle {
             for problem in log.check(key, &history, state) {
                 // Only a counter without a bucket type can lose its siblings through a change of bucket
                 // properties.
-                if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.period(key).is_some() {
+                if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.contains(key) {
                     self.findings.exempt(Exemption::OneValueBucket);
                 } else {
                     self.findings

@@ -3,6 +3,7 @@
 use cartwheel_check::{Skip, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::context_time;
 use cartwheel_core::internal::{Change, Update};
 use cartwheel_core::replica::{LastHintAction, Write, WriteContent};
 use cartwheel_core::time::WallTime;
@@ -18,7 +19,7 @@ use crate::oracles::evidence::facts::KeyFact;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::seconds;
-use crate::workload::{Truth, WriteSet};
+use crate::workload::Truth;
 use crate::world::cluster_snapshot::ClusterSnapshot;
 
 impl Oracle {
@@ -112,7 +113,7 @@ impl Oracle {
     ) {
         self.note_stored(snapshot.at_ns, node, key, before, change);
         self.follow_hints(snapshot, node, key, update, &change.siblings);
-        if self.findings.one_value.period(key).is_some() {
+        if self.findings.one_value.contains(key) {
             let incoming_writes =
                 incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
             self.undo.on_update((snapshot, node), key, incoming_writes, &change.siblings, &mut self.findings);
@@ -207,7 +208,7 @@ impl Oracle {
     fn note_spent_tombstones(&mut self, truth: &Truth, key: &Key, before: &Siblings, after: &Siblings) {
         if let Some(spent) = self.contexts.on_replaced(truth, key, before, after) {
             self.known.reaped_tombstones.on_replaced_unread(key, &spent);
-            self.known.losses.spent.get_or_insert_with(key.clone(), WriteSet::default).join(&spent);
+            self.known.losses.spent.get_or_default(key.clone()).join(&spent);
         }
     }
 
@@ -366,7 +367,7 @@ impl Oracle {
             self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
         }
         self.expiry.on_dot_issued((snapshot.at_ns, key), id, write, &mut self.findings);
-        let keeps_one_value = self.findings.one_value.period(key).is_some();
+        let keeps_one_value = self.findings.one_value.contains(key);
         let is_forgotten = |since_ns| {
             self.known.losses.is_lost_since(since_ns, node.id(), key)
                 || self.known.losses.is_dropped_since(since_ns, node.id(), key)
@@ -393,8 +394,7 @@ impl Oracle {
                 self.data_types.on_dot_issued(request, write, before, version);
                 self.expiry.on_changed(snapshot, node.id(), key, before, version, &mut self.findings);
                 if let Some(lineage) = &mut self.data_types.lineage {
-                    // An update's context carries its coordinator's time minus one microsecond.
-                    lineage.on_version(before, version, WallTime(write.context.0.latest().0 + 1));
+                    lineage.on_version(before, version, coordinator_time(write));
                 }
                 version.clone()
             }
@@ -423,4 +423,10 @@ fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
         }
         _ => Vec::new(),
     }
+}
+
+/// Returns the time at which the coordinator applied a data type update. If nodes do not compare clocks, the
+/// update has no such time, and the result precedes every expiry.
+pub(super) fn coordinator_time(write: &Write) -> WallTime {
+    context_time(&write.context).unwrap_or(WallTime(1))
 }

@@ -18,14 +18,14 @@ use cartwheel_core::{ClientOp, ClientRequest, Quorum, ReadOptions};
 
 use self::final_reads::FinalReads;
 use self::pace::Pace;
-use self::pending_work::{EXPIRING, STORAGE_REQUESTS, work_in_cluster};
+use self::pending_work::{Work, WorkKind, work_in_cluster};
 use super::Simulator;
 use crate::report::Report;
 use crate::run::verdict::promises;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::util::words::counted;
-use crate::world::agenda::Event;
+use crate::world::event_queue::Event;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -91,7 +91,7 @@ impl Simulator<'_> {
         let needs_reads = cluster.read_repair && !cluster.anti_entropy;
         let mut interval = CHECK_INTERVAL;
         if self.meter.converged_ns.is_none() && self.clients.is_quiet() && self.all_keys_agree() {
-            self.meter.converged_ns = Some(self.agenda.now());
+            self.meter.converged_ns = Some(self.queue.now());
         }
         if self.rest.has_begun() {
             self.continue_rest();
@@ -103,16 +103,16 @@ impl Simulator<'_> {
                 self.read_keys(CHECKS_PER_PASS);
             }
         } else if needs_reads
-            && self.agenda.now() + self.scenario.settle.ns() / 2 > self.time_limit_ns()
+            && self.queue.now() + self.scenario.settle.ns() / 2 > self.time_limit_ns()
             && !self.homes_agree()
         {
             // Homes that disagree would keep their reapers busy forever.
             self.read_keys(CHECKS_PER_PASS);
-        } else if self.pending_work().all(|work| work.ends_with(STORAGE_REQUESTS)) {
+        } else if self.pending_work().all(|work| work.kind == WorkKind::Storage) {
             interval += CHECK_SHIFT;
         }
         if !self.rest.is_over {
-            self.agenda.schedule(interval.as_nanos() as u64, Event::CheckConvergence);
+            self.queue.schedule(interval.as_nanos() as u64, Event::CheckConvergence);
         }
     }
 
@@ -126,18 +126,18 @@ impl Simulator<'_> {
         self.clients.keys().iter().chain(ledger).all(|key| self.nodes.homes_agree_on(&ring, key))
     }
 
-    /// Returns a short description of each piece of work that must finish before the cluster can converge.
-    fn pending_work(&self) -> impl Iterator<Item = String> {
-        let users = [
-            (
-                "clients are waiting",
-                self.clients.is_quiet() && self.ledger.is_quiet() && !self.is_application_busy(),
-            ),
-            ("operators are waiting", self.operator.is_idle()),
-        ];
-        let waiting = users.into_iter().filter(|(_, is_idle)| !is_idle).map(|(what, _)| what.to_owned());
-        let is_awaited = |work: &String| self.host.is_none() || !work.ends_with(EXPIRING);
-        waiting.chain(work_in_cluster(self.scenario, &self.agenda, &self.nodes).filter(is_awaited))
+    /// Returns the work that must finish before the cluster can converge.
+    fn pending_work(&self) -> impl Iterator<Item = Work> {
+        let mut waiting = Vec::new();
+        if !self.clients.is_quiet() || !self.ledger.is_quiet() || self.is_application_busy() {
+            waiting.push(Work::other("clients are waiting"));
+        }
+        if !self.operator.is_idle() {
+            waiting.push(Work::other("operators are waiting"));
+        }
+        let in_cluster = work_in_cluster(self.scenario, &self.queue, &self.nodes)
+            .filter(|work| self.host.is_none() || work.kind != WorkKind::Expiry);
+        waiting.into_iter().chain(in_cluster)
     }
 
     /// Notifies the oracles the first time that no work is pending.
@@ -150,8 +150,8 @@ impl Simulator<'_> {
 
     /// Starts the rest phase. All homes must agree.
     fn begin_rest(&mut self) {
-        self.rest.began_ns = Some(self.agenda.now());
-        self.oracle.rest.on_converged(self.agenda.now());
+        self.rest.began_ns = Some(self.queue.now());
+        self.oracle.rest.on_converged(self.queue.now());
         self.continue_rest();
     }
 
@@ -162,7 +162,7 @@ impl Simulator<'_> {
         // The run must not end while members are still gossiping a new cluster state.
         let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.nodes.cluster_states_agree());
         let since_ns = self.rest.began_ns.unwrap_or(0).max(self.rest.final_reads.last_ns);
-        let is_overdue = self.agenda.now() > since_ns + rest_ns + ACTIVITY_NS_MAX;
+        let is_overdue = self.queue.now() > since_ns + rest_ns + ACTIVITY_NS_MAX;
         // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped
         // one. With it, a final read may have dropped a sibling under last-write-wins, and only on the first
         // `n_val` homes.
@@ -178,8 +178,8 @@ impl Simulator<'_> {
         }
         // Each key is read about twice during the phase, if the cluster is fast enough.
         self.read_keys((rest_ns / 2 / CHECK_INTERVAL.as_nanos() as u64).max(1));
-        if is_overdue || self.agenda.now() >= self.oracle.rest.last_work_ns + rest_ns {
-            self.oracle.on_rest_over(self.agenda.now(), rest_ns);
+        if is_overdue || self.queue.now() >= self.oracle.rest.last_work_ns + rest_ns {
+            self.oracle.on_rest_over(self.queue.now(), rest_ns);
             self.rest.is_over = true;
         }
     }
@@ -187,7 +187,7 @@ impl Simulator<'_> {
     /// Reads `1 / checks` of the keys. Each key is always read through the same node, like a client that
     /// knows only one node.
     fn read_keys(&mut self, checks: u64) {
-        let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
+        let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
         let count = (self.clients.keys().len() as u64).div_ceil(checks).min(allowance as u64);
         let nodes = self.nodes.serving();
         // Only a get that requires all homes is certain to query and repair them.
@@ -214,7 +214,7 @@ impl Simulator<'_> {
 
     /// Starts more final reads, and returns whether all keys have been read.
     fn continue_final_reads(&mut self) -> bool {
-        let allowance = self.rest.pace.allowance(self.agenda.now(), &self.scenario.cluster);
+        let allowance = self.rest.pace.allowance(self.queue.now(), &self.scenario.cluster);
         let keys = self.rest.final_reads.next_keys(&self.clients, allowance);
         let nodes = if keys.is_empty() { Vec::new() } else { self.nodes.serving() };
         // If no mechanism makes the homes converge, the state of a key is only known by reading all of them.
@@ -232,18 +232,18 @@ impl Simulator<'_> {
     /// Returns whether the cluster has converged, or the scenario's time limit is reached.
     pub fn is_over(&self) -> bool {
         // The rest phase has its own deadline, which can be after the time limit.
-        let is_time_up = self.agenda.stop_at_ns >= self.time_limit_ns() && !self.rest.has_begun();
-        self.rest.is_over || is_time_up || self.agenda.is_empty()
+        let is_time_up = self.queue.stop_at_ns >= self.time_limit_ns() && !self.rest.has_begun();
+        self.rest.is_over || is_time_up || self.queue.is_empty()
     }
 
     /// Returns the end time of the run, or the time at which it was stopped if it is not over.
     pub fn end_ns(&self) -> u64 {
         if self.rest.is_over {
-            self.agenda.now()
+            self.queue.now()
         } else if self.is_over() {
             self.time_limit_ns()
         } else {
-            self.agenda.stop_at_ns
+            self.queue.stop_at_ns
         }
     }
 
@@ -253,7 +253,7 @@ impl Simulator<'_> {
 
     /// Sends the observers their remaining output, and checks the run.
     pub fn finish(mut self, seed: u64) -> Report {
-        self.audience.emit_last_part(&self.agenda, self.end_ns());
+        self.audience.emit_last_part(&self.queue, self.end_ns());
         self.audience.emit_results(self.scenario, seed, &self.clients, &self.faults);
         let (gets, puts) = self.clients.requests();
         let (checkpoints, mut evidence) = self.evidence();
@@ -271,8 +271,12 @@ impl Simulator<'_> {
         judgement.add(&earlier);
         judgement.violations.extend(violations);
         let findings = &self.oracle.findings;
-        findings.exemptions.iter().for_each(|(exemption, uses)| judgement.exempt(*exemption, *uses));
-        findings.skipped.iter().for_each(|(reason, cases)| judgement.skip(*reason, *cases));
+        for (exemption, uses) in &findings.exemptions {
+            judgement.exempt(*exemption, *uses);
+        }
+        for (reason, cases) in &findings.skipped {
+            judgement.skip(*reason, *cases);
+        }
         let counts = self.meter.take_counts();
         let mut report = Report {
             judgement,
@@ -285,8 +289,8 @@ impl Simulator<'_> {
             scenario: self.scenario.name.clone(),
             seed,
             flaw: self.bug.map(|bug| bug.to_string()),
-            simulated_ns: self.agenda.now(),
-            events: self.agenda.events(),
+            simulated_ns: self.queue.now(),
+            events: self.queue.events(),
             messages_sent: self.network.sent,
             gets,
             puts,
@@ -296,7 +300,7 @@ impl Simulator<'_> {
             acked_writes: self.checkpoints.acked_writes,
             lost_writes: self.checkpoints.lost.count,
             lost: self.checkpoints.lost.examples,
-            ..self.meter.into_report(self.agenda.now())
+            ..self.meter.into_report(self.queue.now())
         };
         report.set_counts(&counts);
         report.set_violations(&promises(self.scenario, &self.oracle));
@@ -307,19 +311,22 @@ impl Simulator<'_> {
     }
 
     fn unfinished(&self) -> Vec<String> {
-        let unread = self.rest.final_reads.missing();
-        let unread = (unread > 0).then(|| format!("{} cannot be read", counted(unread, "key")));
-        let mut work: Vec<String> =
-            if self.rest.is_over { Vec::new() } else { self.pending_work().collect() };
+        let mut work = Vec::new();
+        if !self.rest.is_over {
+            work.extend(self.pending_work().map(|work| work.description));
+        }
         if work.is_empty() && !self.rest.is_over && self.homes_agree() {
             work.push("no check found the cluster idle, with all its listings done".into());
         }
         let ring = self.nodes.latest_ring();
-        let diverged = self
-            .ledger
-            .keys()
-            .filter(|key| self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key));
-        work.extend(diverged.map(|key| format!("the homes of {key} differ")).chain(unread));
+        for key in self.ledger.keys() {
+            if self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key) {
+                work.push(format!("the homes of {key} differ"));
+            }
+        }
+        if let unread @ 1.. = self.rest.final_reads.missing() {
+            work.push(format!("{} cannot be read", counted(unread, "key")));
+        }
         work.extend(self.clients.file_error().map(str::to_owned));
         work
     }

@@ -8,7 +8,7 @@ use cartwheel_check::{
     Outage, Outcome, Part, ServiceLog, Verdict, Violation, ViolationKind, judge_guarantees, judge_service,
 };
 use cartwheel_core::Key;
-use cartwheel_core::version::{Policy, Siblings, Version};
+use cartwheel_core::version::{Policy, Siblings};
 
 use super::checkpoints::Checkpoints;
 use crate::oracles::Oracle;
@@ -21,7 +21,7 @@ use crate::scenario::file::Scenario;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
 use crate::workload::Clients;
-use crate::world::agenda::Agenda;
+use crate::world::event_queue::EventQueue;
 use crate::world::network::{LinkFault, Network};
 use crate::world::nodes::Nodes;
 
@@ -29,7 +29,7 @@ use crate::world::nodes::Nodes;
 /// schedule an event or change a node.
 pub(crate) struct Evidence<'a> {
     pub scenario: &'a Scenario,
-    pub agenda: &'a Agenda,
+    pub queue: &'a EventQueue,
     pub nodes: &'a Nodes,
     pub faults: &'a Faults,
     pub network: &'a mut Network,
@@ -65,7 +65,7 @@ impl Evidence<'_> {
         }
         self.meter.set_counts(self.clients.counts().clone());
         let ring = self.nodes.latest_ring();
-        let snapshot = self.nodes.snapshot(self.agenda, self.clients.truth(), self.network);
+        let snapshot = self.nodes.snapshot(self.queue, self.clients.truth(), self.network);
         let shared = self.oracle.ledger.shared_states(&snapshot);
         self.oracle.check_change_logs(shared.iter(), &self.faults.undone_periods());
         self.oracle.finish(&snapshot, &ring, &history, &copies, &verdict);
@@ -74,28 +74,32 @@ impl Evidence<'_> {
 
     pub(crate) fn note_lost(&mut self, lost: &[LostWrite]) {
         let key_of = |write| Some(self.clients.keys()[self.clients.truth().key_of(write)?].clone());
-        self.oracle.note_lost(self.agenda.now(), lost, key_of);
+        self.oracle.note_lost(self.queue.now(), lost, key_of);
     }
 
     /// Returns everything the oracles found, plus sample requests that can explain a missed expectation.
     pub fn violations(&self, verdict: &Verdict) -> Vec<Violation> {
         let Oracle { findings, lost, request_samples, .. } = &*self.oracle;
-        let diverged = verdict.diverged.iter().take(Violations::EXAMPLES_MAX).map(|diverged| {
-            Violation::of(ViolationKind::Diverged)
-                .key(&diverged.key)
-                .found_by(CONVERGE, format!("replicas of {} differ", diverged.key))
-        });
-        let existing = self.nodes.indexed().filter(|(process, _)| process.exists);
-        let hints = existing.flat_map(|(process, node)| {
-            process.disk.hint_index.iter().filter_map(move |(home, keys)| {
-                let key = keys.first()?;
+        let mut violations: Vec<_> = lost.iter().chain(&findings.facts).cloned().collect();
+        for DivergedKey { key, .. } in verdict.diverged.iter().take(Violations::EXAMPLES_MAX) {
+            let facts = Violation::of(ViolationKind::Diverged).key(key);
+            violations.push(facts.found_by(CONVERGE, format!("replicas of {key} differ")));
+        }
+        violations.extend(self.first_hint_left());
+        violations.extend(request_samples.violations(self.clients));
+        violations
+    }
+
+    fn first_hint_left(&self) -> Option<Violation> {
+        for (process, node) in self.nodes.existing_processes() {
+            for (home, keys) in &process.disk.hint_index {
+                let Some(key) = keys.first() else { continue };
                 let facts = Violation::of(ViolationKind::HintLeft).key(key).node(node.number());
                 let sentence = format!("{node} still has a hint with {key} for {home} at the end");
-                Some(facts.peer(NodeIndex::from_id(*home).number()).found_by(CONVERGE, sentence))
-            })
-        });
-        let found = lost.iter().chain(&findings.facts).cloned();
-        found.chain(diverged).chain(hints.take(1)).chain(request_samples.violations(self.clients)).collect()
+                return Some(facts.peer(NodeIndex::from_id(*home).number()).found_by(CONVERGE, sentence));
+            }
+        }
+        None
     }
 
     pub(crate) fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
@@ -145,26 +149,28 @@ impl Evidence<'_> {
 
     /// Returns the final state of each key: per home if `is_by_home`, otherwise merged across its homes.
     fn copies(&self, is_by_home: bool) -> Copies {
-        let cluster = &self.scenario.cluster;
-        let truth = self.clients.truth();
         let ring = self.nodes.latest_ring();
-        let write = |version: &Version| {
-            truth.of_version(version).or_else(|| self.clients.log.change_of(version.request))
-        };
-        let copy = |node, state: &Siblings| Copy {
-            node,
-            versions: state.versions().iter().filter_map(write).collect(),
-        };
-        let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
-        let copies = |key: &Key| {
+        let policy = self.scenario.cluster.policy();
+        let mut copies = Copies::new();
+        for key in self.clients.keys() {
             let states = self.nodes.home_states(&ring, key);
-            if is_by_home {
-                return states.map(|(home, state)| copy(home.to_string(), state)).collect();
-            }
-            let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
-            vec![copy("all homes".into(), &merged)]
-        };
-        self.clients.keys().iter().map(|key| (key.to_string(), copies(key))).collect()
+            let of_key = if is_by_home {
+                states.map(|(home, state)| self.copy(home.to_string(), state)).collect()
+            } else {
+                let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
+                vec![self.copy("all homes".into(), &merged)]
+            };
+            copies.insert(key.to_string(), of_key);
+        }
+        copies
+    }
+
+    /// Describes the `state` of `node` by the writes that created its versions.
+    fn copy(&self, node: String, state: &Siblings) -> Copy {
+        let writes = state.versions().iter().filter_map(|version| {
+            self.clients.truth().of_version(version).or_else(|| self.clients.log.change_of(version.request))
+        });
+        Copy { node, versions: writes.collect() }
     }
 
     pub fn judge_guarantees(&mut self, final_listings: Vec<cartwheel_check::Listing>) -> Judgement {
@@ -202,11 +208,11 @@ impl Evidence<'_> {
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();
-        let internals = observations.internals.insert(self.oracle.facts.internals(self.agenda.now()));
+        let internals = observations.internals.insert(self.oracle.facts.internals(self.queue.now()));
         let recounted = self.oracle.data_types.recounted.iter();
         internals.recounted = recounted.filter_map(|request| self.clients.log.change_of(*request)).collect();
         internals.message_times = self.network.outages.times.clone();
-        observations.outages = self.oracle.node_outages.until(self.agenda.now());
+        observations.outages = self.oracle.node_outages.until(self.queue.now());
         observations.outages.extend(self.network.outages.iter().map(|outage| Outage {
             part: Part::Link(outage.link.0.number(), outage.link.1.number()),
             period: outage.from_ns..=outage.until_ns,
@@ -245,7 +251,7 @@ impl Evidence<'_> {
         let mut observations = self.observations();
         for (key, state) in states {
             let histories =
-                self.clients.log.histories_ending_with(self.clients.truth(), *key, self.agenda.now(), state);
+                self.clients.log.histories_ending_with(self.clients.truth(), *key, self.queue.now(), state);
             observations.keys.extend(histories.into_iter().map(|history| self.with_kind(*key, history)));
         }
         judge_guarantees(&observations)

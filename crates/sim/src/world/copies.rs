@@ -8,7 +8,7 @@ use cartwheel_core::version::Siblings;
 
 use super::cluster_snapshot::ClusterSnapshot;
 use crate::util::node_index::NodeIndex;
-use crate::world::agenda::Event;
+use crate::world::event_queue::Event;
 
 /// The content of a message, or of an update queued for a disk.
 pub(crate) enum Payload<'a> {
@@ -29,7 +29,7 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns the durable state of `key` on each disk of the cluster that can read it.
     pub fn readable_copies(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
-        let disks = self.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
+        let disks = self.disks();
         // A copy that its node has dropped disappears with the next sync.
         disks.filter(|disk| !disk.is_damaged(key) && !disk.read(key).is_empty()).map(|disk| disk.durable(key))
     }
@@ -49,7 +49,7 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns everything in the network or in a disk queue, in no particular order.
     pub fn payloads(&self) -> impl Iterator<Item = Payload<'a>> + use<'a> {
-        let scheduled = self.agenda.iter().filter_map(|(_, event)| match event {
+        let scheduled = self.queue.iter().filter_map(|(_, event)| match event {
             Event::Request { request, .. } => Some(Payload::Request(request.request)),
             Event::Deliver { message, .. } => Payload::of_message(message),
             Event::Storage { request, .. } => Payload::of_storage(request),

@@ -14,7 +14,7 @@ use cartwheel_core::version::Siblings;
 
 use self::names::Names;
 use self::process::Process;
-use super::agenda::{Agenda, Event};
+use super::event_queue::{Event, EventQueue};
 use super::network::Network;
 use super::network::links::Links;
 use crate::scenario::file::Scenario;
@@ -80,15 +80,24 @@ impl Nodes {
         self.iter().zip(self.indexes())
     }
 
+    pub fn existing_processes(&self) -> impl Iterator<Item = (&Process, NodeIndex)> {
+        self.indexed().filter(|(process, _)| process.exists)
+    }
+
+    /// Returns the processes that are not [gone](Process::is_gone).
+    pub fn remaining(&self) -> impl Iterator<Item = &Process> {
+        self.iter().filter(|process| !process.is_gone())
+    }
+
     pub fn snapshot<'a>(
         &'a self,
-        agenda: &'a Agenda,
+        queue: &'a EventQueue,
         truth: &'a Truth,
         network: &'a Network,
     ) -> ClusterSnapshot<'a> {
         ClusterSnapshot {
-            at_ns: agenda.now(),
-            agenda,
+            at_ns: queue.now(),
+            queue,
             links: self.links.as_ref(),
             rings: &self.rings,
             n: self.rings.n,
@@ -145,9 +154,7 @@ impl Nodes {
     }
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
-        let status = self
-            .repairs_only_n_val
-            .then(|| self.iter().filter(|process| !process.is_gone()).find_map(Process::status));
+        let status = self.repairs_only_n_val.then(|| self.remaining().find_map(Process::status));
         let homes = status.flatten().map_or(u8::MAX, |status| status.effective_props_of_key(key).n);
         let mut states = self.home_states(ring, key).take(homes.into()).map(|(_, state)| state);
         states.next().is_none_or(|first| states.all(|state| first.is_same_set(state)))
@@ -196,17 +203,17 @@ impl Nodes {
     }
 
     /// Schedules a timer event for the node's next timeout, unless an earlier one is already scheduled.
-    pub(crate) fn schedule_timer(&mut self, agenda: &mut Agenda, node: NodeIndex) {
+    pub(crate) fn schedule_timer(&mut self, queue: &mut EventQueue, node: NodeIndex) {
         let process = &mut self[node];
         let Some(wanted) = process.node.as_ref().and_then(Node::next_timeout) else { return };
         // Suspending a machine can only delay its timeouts, so the scheduled event is still early enough.
         if process.timer_for.replace(wanted) == Some(wanted) {
             return;
         }
-        let at = process.clock.true_time_of(wanted).max(agenda.now());
+        let at = process.clock.true_time_of(wanted).max(queue.now());
         if process.timer_at.is_none_or(|scheduled| at < scheduled) {
             process.timer_at = Some(at);
-            agenda.schedule_at(at, Event::Timer { node, start: process.starts });
+            queue.schedule_at(at, Event::Timer { node, start: process.starts });
         }
     }
 

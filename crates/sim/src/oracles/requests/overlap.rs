@@ -111,7 +111,7 @@ impl OverlapOracle {
             .min()
             .unwrap_or(0);
         // Copy on write: a pending get keeps the writes that were acknowledged when it started.
-        let acked = Arc::make_mut(self.acked.get_or_insert_with(key.clone(), Arc::default));
+        let acked = Arc::make_mut(self.acked.get_or_default(key.clone()));
         if acked.n != n {
             let by_homes = vec![WriteSet::default(); usize::from(n) + 1];
             *acked = AckedWrites { n, by_homes, ..AckedWrites::default() };
@@ -222,7 +222,7 @@ let by = join(&answer.by, "+");
             let status = process.status().filter(|status| status.serves() && status.membership_idle())?;
             (status.handoff_open() + status.fetches() == 0).then(|| status.oldest_ring())
         };
-        let rings = snapshot.processes.iter().filter(|process| !process.is_gone()).map(resting_ring);
+        let rings = snapshot.remaining().map(resting_ring);
         if self.is_contested && matches!(Vec::from_iter(BTreeSet::from_iter(rings))[..], [Some(_)]) {
             self.is_contested = false;
             self.acked.change_each(|acked| Arc::make_mut(acked).exempt_all(Exemption::RivalRings));

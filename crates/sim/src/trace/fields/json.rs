@@ -83,7 +83,7 @@ fn of_fault(fault: &Fault) -> Vec<(&'static str, Value)> {
         json!(fault).as_object().and_then(|whole| whole.values().next().cloned()).unwrap_or_default();
     settings.as_object_mut().map(|settings| settings.remove("at"));
     let mut entries = vec![("nodes", names(&nodes)), ("settings", settings)];
-    entries.extend(fault.clone().lasts_mut().map(|lasts| ("lasts_ns", json!(lasts.ns()))));
+    entries.extend(fault.lasts_ns().map(|ns| ("lasts_ns", json!(ns))));
     entries
 }
 
@@ -101,4 +101,18 @@ pub(super) fn variant(value: &impl std::fmt::Debug) -> String {
         name.push(letter.to_ascii_lowercase());
     }
     name
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::id::CallId;
+
+    use super::*;
+
+    /// The released API fixes the names of all errors, statuses and phases, and of the events in
+    /// `cartwheel_core::Event`. Every other event belongs here, so that renaming it cannot change a trace.
+    #[test]
+    fn unreleased_events_keep_their_names() {
+        assert_eq!(variant(&Event::NotApplied { call: CallId(1) }), "not_applied");
+    }
 }
