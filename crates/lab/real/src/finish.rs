@@ -10,9 +10,9 @@ use cartwheel_node::{ClusterReport, PartitionReport, Report as Status};
 use tokio::time::{Instant, sleep};
 
 use crate::clients::ClientTasks;
-use crate::director::Director;
 use crate::operator::Operator;
 use crate::report::Report;
+use crate::runner::Runner;
 use crate::test_cluster::TestCluster;
 use crate::{PlayError, http, outages};
 
@@ -23,7 +23,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The cluster has settled after this many consecutive checks without a change.
 const UNCHANGED_CHECKS: u32 = 4;
 
-impl Director<'_> {
+impl Runner<'_> {
     pub async fn finish(mut self) -> Result<Report, PlayError> {
         let Self { scenario, counters, progress, test_cluster, client_tasks, operator, .. } = &mut self;
         let duration = client_tasks.elapsed();

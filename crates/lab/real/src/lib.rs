@@ -7,7 +7,7 @@
 //!   cut, slowed down, or made lossy (`network`, `link_faults`, `detour`).
 //! - The clients are the simulator's, and record the same history. They send their requests over HTTP
 //!   (`clients`, `http`).
-//! - The faults are those of the simulated run with the same seed (`director`). Faults that are impossible on
+//! - The faults are those of the simulated run with the same seed (`runner`). Faults that are impossible on
 //!   a real machine are skipped and counted.
 //! - At the end, all faults are healed and the run waits for the nodes to settle. All homes of a partition
 //!   must then store the same data, and the simulator's checkers verify the guarantees (`finish`, `outages`).
@@ -19,7 +19,6 @@ mod clients;
 mod counter_collector;
 #[cfg(target_os = "linux")]
 mod detour;
-mod director;
 mod finish;
 mod http;
 mod link_faults;
@@ -30,6 +29,7 @@ mod outages;
 mod places;
 mod process_group;
 mod report;
+mod runner;
 mod settings;
 mod support;
 mod test_cluster;
@@ -93,7 +93,7 @@ pub fn play(
     on_operation: OnOperation,
 ) -> Result<Report, PlayError> {
     check(scenario)?;
-    let faults = director::faults(scenario, seed);
+    let faults = runner::faults(scenario, seed);
     let nodes = scenario.cluster.nodes + scenario.cluster.spares;
     // Create the network before the runtime, so that the runtime's threads inherit this thread's network
     // namespace.
@@ -116,7 +116,7 @@ pub fn play(
             if options.keeps_transcript || scenario.checks_linearizability() {
                 clients.state().clients.keep_transcript(options.keeps_transcript);
             }
-            director::Director::new(scenario, seed, test_cluster, clients, progress).run(faults).await
+            runner::Runner::new(scenario, seed, test_cluster, clients, progress).run(faults).await
         };
         tokio::select! {
             result = result => result,

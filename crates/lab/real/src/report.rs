@@ -9,7 +9,7 @@ use cartwheel_sim::report::{Measurements, Requests, percent};
 use serde::Serialize;
 
 use crate::clients::State;
-use crate::director::Director;
+use crate::runner::Runner;
 use crate::support::{Ignored, UNCHECKED};
 
 #[derive(Debug, Default)]
@@ -113,17 +113,17 @@ impl From<Measurements> for ClientFigures {
 
 impl Report {
     pub(crate) fn new(
-        director: &Director<'_>,
+        runner: &Runner<'_>,
         [duration, settle_time]: [Duration; 2],
         clients: &State,
         unsettled: Option<String>,
         (judgement, verdict): (Judgement, Verdict),
     ) -> Self {
-        let Director { scenario, fault_log, .. } = director;
+        let Runner { scenario, fault_log, .. } = runner;
         let odd = clients.unexpected.clone();
         let clients = &clients.clients;
-        let mut counters = director.counters.counters();
-        let mut ignored = director.test_cluster.ignored.clone();
+        let mut counters = runner.counters.counters();
+        let mut ignored = runner.test_cluster.ignored.clone();
         let unmet = find_unmet(scenario, fault_log, &counters, &mut ignored);
         counters.extend(clients.counts().iter().map(|(counter, count)| (counter.name(), *count)));
         let missed_visits = clients.counts().get(&Counter::MissedVisits).unwrap_or(&0);
@@ -144,7 +144,7 @@ impl Report {
             build: cartwheel_sim::BUILD,
             missed_faults: missed.chain(late).collect(),
             scenario: scenario.name.clone(),
-            seed: director.seed,
+            seed: runner.seed,
             nodes: scenario.cluster.nodes,
             lasted_ms: ms(duration),
             rested_ms: ms(settle_time),

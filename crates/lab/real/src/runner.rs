@@ -43,7 +43,7 @@ pub fn faults(scenario: &Scenario, seed: u64) -> Vec<Fault> {
     }
 }
 
-pub struct Director<'a> {
+pub struct Runner<'a> {
     pub scenario: &'a Scenario,
     pub test_cluster: TestCluster,
     pub client_tasks: ClientTasks,
@@ -61,7 +61,7 @@ pub struct Director<'a> {
     pub progress: &'a dyn Fn(&str),
 }
 
-impl<'a> Director<'a> {
+impl<'a> Runner<'a> {
     pub fn new(
         scenario: &'a Scenario,
         seed: u64,
