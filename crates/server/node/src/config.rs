@@ -2,6 +2,7 @@
 //! file, the key, the problem and the allowed values.
 
 mod checks;
+mod core_settings;
 pub(crate) mod endpoint;
 mod environment;
 mod error;
@@ -34,6 +35,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 pub use tls::{ClientTls, PeerTls, is_provable};
 
+use self::core_settings::{CoreSetting, config_file};
 use self::endpoint::Endpoint;
 use crate::error::FileError;
 use crate::health::Health;
@@ -49,95 +51,97 @@ pub enum ReadPolicySetting {
     Hedged,
 }
 
-/// The contents of a configuration file. `docs/operate/configuration.md` describes each setting.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ConfigFile {
-    pub cluster: String,
-    pub node: String,
-    pub data: PathBuf,
-    #[serde(default = "default_backups")]
-    pub backups: PathBuf,
-    pub http: SocketAddr,
-    pub https: Option<SocketAddr>,
-    pub pb: Option<SocketAddr>,
-    pub peer: SocketAddr,
-    pub advertise: Option<Endpoint>,
-    #[serde(default = "number::<64, _>")]
-    pub partitions: u32,
-    #[serde(default = "default_n")]
-    pub n: u8,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub first_homes: Vec<Vec<String>>,
-    #[serde(default)]
-    pub r: QuorumSetting,
-    #[serde(default)]
-    pub w: QuorumSetting,
-    pub read_policy: Option<ReadPolicySetting>,
-    pub hedge_after_ms: Option<u64>,
-    pub fallbacks_fill_reads: Option<bool>,
-    pub request_timeout_ms: Option<u64>,
-    pub replica_timeout_ms: Option<u64>,
-    pub forward_timeout_ms: Option<u64>,
-    pub probe_interval_ms: Option<u64>,
-    pub hint_interval_ms: Option<u64>,
-    pub anti_entropy_interval_ms: Option<u64>,
-    pub gossip_interval_ms: Option<u64>,
-    pub swim_interval_ms: Option<u64>,
-    pub start_wait_ms: Option<u64>,
-    pub founding_wait_ms: Option<u64>,
-    pub handoff_interval_ms: Option<u64>,
-    pub handoff_batch_max: Option<u32>,
-    pub reap_after_ms: Option<u64>,
-    pub hint_bytes_max: Option<u64>,
-    pub siblings_bytes_max: Option<u64>,
-    pub data_type_bytes_max: Option<u64>,
-    pub background_latency_target_ms: Option<u64>,
-    pub background_window_ms: Option<u64>,
-    pub background_rate_min: Option<u32>,
-    pub background_rate_max: Option<u32>,
-    pub background_pause_factor: Option<u32>,
-    pub past_entries_max: Option<u32>,
-    pub suspect_after: Option<u32>,
-    pub requests_max: Option<u32>,
-    pub storage_wait_max_ms: Option<u64>,
-    pub tombstone_retention_ms: Option<u64>,
-    #[serde(default = "number::<10_000, _>")]
-    pub connections_max: u32,
-    #[serde(default = "number::<{ HEADER_BYTES_MAX as u32 }, _>")]
-    pub header_bytes_max: u32,
-    #[serde(default = "number::<60_000, _>")]
-    pub header_timeout_ms: u64,
-    #[serde(default = "number::<30_000, _>")]
-    pub body_timeout_ms: u64,
-    #[serde(default = "number::<{ BODY_BYTES_MAX as u32 }, _>")]
-    pub body_bytes_max: u32,
-    #[serde(default = "number::<{ 256 << 20 }, _>")]
-    pub bodies_bytes_max: u32,
-    #[serde(default = "number::<10_000, _>")]
-    pub peer_queue_max: u32,
-    #[serde(default = "number::<{ 64 << 20 }, _>")]
-    pub disk_reserve_bytes: u64,
-    #[serde(default = "number::<86_400_000, _>")]
-    pub scrub_interval_ms: u64,
-    #[serde(default = "number::<{ 16 << 20 }, _>")]
-    pub scrub_bytes_per_second: u64,
-    pub flight_bytes_max: Option<u64>,
-    #[serde(default)]
-    pub flight_values: FlightValues,
-    #[serde(default)]
-    pub log: LogFormat,
-    #[serde(default = "number::<200, _>")]
-    pub slow_request_ms: u64,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub riak_defaults: bool,
-    pub security: Option<PathBuf>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub web_origins: Vec<String>,
-    pub tls: Option<PeerTls>,
-    pub client_tls: Option<ClientTls>,
-    #[serde(rename = "member")]
-    pub members: Vec<Member>,
+config_file! {
+    /// The contents of a configuration file. `docs/operate/configuration.md` describes each setting.
+    #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct ConfigFile {
+        pub cluster: String,
+        pub node: String,
+        pub data: PathBuf,
+        #[serde(default = "default_backups")]
+        pub backups: PathBuf,
+        pub http: SocketAddr,
+        pub https: Option<SocketAddr>,
+        pub pb: Option<SocketAddr>,
+        pub peer: SocketAddr,
+        pub advertise: Option<Endpoint>,
+        #[serde(default = "number::<64, _>")]
+        pub partitions: u32,
+        #[serde(default = "default_n")]
+        pub n: u8,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub first_homes: Vec<Vec<String>>,
+        #[serde(default)]
+        pub r: QuorumSetting,
+        #[serde(default)]
+        pub w: QuorumSetting,
+        pub read_policy: Option<ReadPolicySetting>,
+        pub hedge_after_ms: Option<u64>,
+        pub fallbacks_fill_reads: Option<bool> => fallbacks_fill_reads,
+        pub request_timeout_ms: Option<u64> => request_timeout,
+        pub replica_timeout_ms: Option<u64> => replica_timeout,
+        pub forward_timeout_ms: Option<u64> => forward_timeout,
+        pub probe_interval_ms: Option<u64> => probe_interval,
+        pub hint_interval_ms: Option<u64> => hint_interval,
+        pub anti_entropy_interval_ms: Option<u64> => anti_entropy_interval,
+        pub gossip_interval_ms: Option<u64> => gossip_interval,
+        pub swim_interval_ms: Option<u64> => swim_interval,
+        pub start_wait_ms: Option<u64> => start_wait,
+        pub founding_wait_ms: Option<u64> => founding_wait,
+        pub handoff_interval_ms: Option<u64> => handoff_interval,
+        pub handoff_batch_max: Option<u32> => handoff_batch_max,
+        pub reap_after_ms: Option<u64> => reap_after,
+        pub hint_bytes_max: Option<u64> => hint_bytes_max,
+        pub siblings_bytes_max: Option<u64> => siblings_bytes_max,
+        pub data_type_bytes_max: Option<u64> => data_type_bytes_max,
+        pub background_latency_target_ms: Option<u64> => background_latency_target,
+        pub background_window_ms: Option<u64> => background_window,
+        pub background_rate_min: Option<u32> => background_rate_min,
+        pub background_rate_max: Option<u32> => background_rate_max,
+        pub background_pause_factor: Option<u32> => background_pause_factor,
+        pub past_entries_max: Option<u32> => past_entries_max,
+        pub suspect_after: Option<u32> => suspect_after,
+        pub requests_max: Option<u32> => requests_max,
+        pub storage_wait_max_ms: Option<u64> => storage_wait_max,
+        pub tombstone_retention_ms: Option<u64> => tombstone_retention,
+        #[serde(default = "number::<10_000, _>")]
+        pub connections_max: u32,
+        #[serde(default = "number::<{ HEADER_BYTES_MAX as u32 }, _>")]
+        pub header_bytes_max: u32,
+        #[serde(default = "number::<60_000, _>")]
+        pub header_timeout_ms: u64,
+        #[serde(default = "number::<30_000, _>")]
+        pub body_timeout_ms: u64,
+        #[serde(default = "number::<{ BODY_BYTES_MAX as u32 }, _>")]
+        pub body_bytes_max: u32,
+        #[serde(default = "number::<{ 256 << 20 }, _>")]
+        pub bodies_bytes_max: u32,
+        #[serde(default = "number::<10_000, _>")]
+        pub peer_queue_max: u32,
+        #[serde(default = "number::<{ 64 << 20 }, _>")]
+        pub disk_reserve_bytes: u64,
+        #[serde(default = "number::<86_400_000, _>")]
+        pub scrub_interval_ms: u64,
+        #[serde(default = "number::<{ 16 << 20 }, _>")]
+        pub scrub_bytes_per_second: u64,
+        pub flight_bytes_max: Option<u64>,
+        #[serde(default)]
+        pub flight_values: FlightValues,
+        #[serde(default)]
+        pub log: LogFormat,
+        #[serde(default = "number::<200, _>")]
+        pub slow_request_ms: u64,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub riak_defaults: bool,
+        pub security: Option<PathBuf>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub web_origins: Vec<String>,
+        pub tls: Option<PeerTls>,
+        pub client_tls: Option<ClientTls>,
+        #[serde(rename = "member")]
+        pub members: Vec<Member>,
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -258,41 +262,11 @@ impl Settings {
     /// Returns the configuration with defaults filled in for all omitted settings, except for
     /// `flight_bytes_max`, whose default depends on the disk size.
     pub fn with_defaults(&self) -> ConfigFile {
-        let core = &self.core;
-        let ms = |duration: Duration| Some(duration.as_millis() as u64);
-        let ms_or_off = |duration: Option<Duration>| ms(duration.unwrap_or_default());
-        ConfigFile {
-            read_policy: Some(self.file.read_policy.unwrap_or_default()),
-            hedge_after_ms: Some(self.file.hedge_after_ms.unwrap_or(0)),
-            request_timeout_ms: ms(core.request_timeout),
-            replica_timeout_ms: ms(core.replica_timeout),
-            forward_timeout_ms: ms(core.forward_timeout),
-            probe_interval_ms: ms(core.probe_interval),
-            hint_interval_ms: ms(core.hint_interval),
-            anti_entropy_interval_ms: ms(core.anti_entropy_interval),
-            gossip_interval_ms: ms(core.gossip_interval),
-            swim_interval_ms: ms(core.swim_interval),
-            start_wait_ms: ms(core.start_wait),
-            founding_wait_ms: ms(core.founding_wait),
-            handoff_interval_ms: ms(core.handoff_interval),
-            handoff_batch_max: Some(core.handoff_batch_max),
-            reap_after_ms: ms_or_off(core.reap_after),
-            hint_bytes_max: Some(core.hint_bytes_max),
-            siblings_bytes_max: core.siblings_bytes_max,
-            data_type_bytes_max: core.data_type_bytes_max,
-            background_latency_target_ms: ms_or_off(core.background_latency_target),
-            background_window_ms: ms(core.background_window),
-            background_rate_min: Some(core.background_rate_min),
-            background_rate_max: Some(core.background_rate_max),
-            background_pause_factor: Some(core.background_pause_factor),
-            past_entries_max: Some(core.past_entries_max),
-            suspect_after: Some(core.suspect_after),
-            requests_max: Some(core.requests_max),
-            storage_wait_max_ms: ms_or_off(core.storage_wait_max),
-            tombstone_retention_ms: ms_or_off(core.tombstone_retention),
-            fallbacks_fill_reads: Some(core.fallbacks_fill_reads),
-            ..self.file.clone()
-        }
+        let mut file = self.file.clone();
+        file.read_policy.get_or_insert_default();
+        file.hedge_after_ms.get_or_insert(0);
+        file.copy_from(&self.core);
+        file
     }
 }
 
@@ -355,52 +329,16 @@ impl ConfigFile {
         if self.riak_defaults {
             core.policy = Policy::OneValue;
         }
-        for (value, setting) in [
-            (self.request_timeout_ms, &mut core.request_timeout),
-            (self.replica_timeout_ms, &mut core.replica_timeout),
-            (self.forward_timeout_ms, &mut core.forward_timeout),
-            (self.probe_interval_ms, &mut core.probe_interval),
-            (self.hint_interval_ms, &mut core.hint_interval),
-            (self.anti_entropy_interval_ms, &mut core.anti_entropy_interval),
-            (self.gossip_interval_ms, &mut core.gossip_interval),
-            (self.swim_interval_ms, &mut core.swim_interval),
-            (self.start_wait_ms, &mut core.start_wait),
-            (self.handoff_interval_ms, &mut core.handoff_interval),
-            (self.background_window_ms, &mut core.background_window),
-        ] {
-            *setting = value.map_or(*setting, Duration::from_millis);
-        }
+        // The defaults of `reap_after` and `storage_wait_max` depend on this timeout.
+        core.request_timeout = self.request_timeout_ms.map_or(core.request_timeout, Duration::from_millis);
         let mut core = NodeConfig::for_production(core);
         core.tombstone_retention.take_if(|_| self.reap_after_ms.is_some());
-        core.founding_wait = self.founding_wait_ms.map_or(core.founding_wait, Duration::from_millis);
-        core.fallbacks_fill_reads = self.fallbacks_fill_reads.unwrap_or(core.fallbacks_fill_reads);
-        for (value, setting) in [
-            (self.storage_wait_max_ms, &mut core.storage_wait_max),
-            (self.tombstone_retention_ms, &mut core.tombstone_retention),
-            (self.reap_after_ms, &mut core.base.reap_after),
-            (self.background_latency_target_ms, &mut core.base.background_latency_target),
-        ] {
-            *setting = match value {
-                None => *setting,
-                Some(0) => None,
-                Some(ms) => Some(Duration::from_millis(ms)),
-            };
-        }
+        core.siblings_bytes_max = core.siblings_bytes_max.max(Some(self.bytes_of_two_siblings()));
+        self.copy_to(&mut core);
         if self.read_policy == Some(ReadPolicySetting::Hedged) {
             let after = self.hedge_after_ms.filter(|ms| *ms > 0).map(Duration::from_millis);
             core.read_policy = ReadPolicy::Hedged { after };
         }
-        core.background_rate_min = self.background_rate_min.unwrap_or(core.background_rate_min);
-        core.background_rate_max = self.background_rate_max.unwrap_or(core.background_rate_max);
-        core.background_pause_factor = self.background_pause_factor.unwrap_or(core.background_pause_factor);
-        core.handoff_batch_max = self.handoff_batch_max.unwrap_or(core.handoff_batch_max);
-        core.hint_bytes_max = self.hint_bytes_max.unwrap_or(core.hint_bytes_max);
-        core.siblings_bytes_max =
-            self.siblings_bytes_max.or(core.siblings_bytes_max.max(Some(self.bytes_of_two_siblings())));
-        core.data_type_bytes_max = self.data_type_bytes_max.or(core.data_type_bytes_max);
-        core.past_entries_max = self.past_entries_max.unwrap_or(core.past_entries_max);
-        core.suspect_after = self.suspect_after.unwrap_or(core.suspect_after);
-        core.requests_max = self.requests_max.unwrap_or(core.requests_max);
         Ok(core)
     }
 }
