@@ -26,6 +26,7 @@ mod request;
 mod request_id;
 mod versions;
 
+pub use cartwheel_wire::encode_quorum as code_of;
 pub use datatype::{DtFetch, DtUpdate, LegacyCounter, kind_of};
 pub use delete::Delete;
 pub use get::Get;
@@ -34,7 +35,7 @@ pub use listing::{list_buckets, list_keys, listing_refusal};
 pub use memory_cost::list_memory;
 pub use names::{bucket_of, key_of};
 pub use put::Put;
-pub use quorum::{code_of, quorum_of};
+pub use quorum::quorum_of;
 pub use refusal::Refusal;
 pub use request::Request;
 pub use request_id::request_id;

@@ -4,7 +4,7 @@
 //! Conversions list all fields of a struct, so that the compiler points out where a new field must be added.
 
 mod cluster;
-mod common;
+pub mod common;
 mod datatype;
 mod delta;
 mod forward;
@@ -80,6 +80,15 @@ fn out_of_range(field: &'static str, got: impl TryInto<u64>) -> DecodeError {
 
 /// Pairs each value of a core enum with its value in a protobuf enum.
 type Codes<T, P> = [(T, P)];
+
+/// Declares the [`Codes`] of two enums whose variants have the same names.
+macro_rules! codes {
+    ($name:ident: $core:ty => $proto:ty { $($variant:ident),+ }) => {
+        const $name: &[($core, $proto)] = &[$((<$core>::$variant, <$proto>::$variant)),+];
+    };
+}
+
+use codes;
 
 /// Returns the code of `value`, or 0, which readers reject, if it has none.
 fn to_code<T: PartialEq + Copy>(codes: &Codes<T, impl Copy + Into<i32>>, value: T) -> i32 {

@@ -34,6 +34,7 @@ mod split_message;
 
 pub use cluster::{decode_cluster, encode_cluster};
 pub use context::{ContextFormat, decode_context, encode_context, encode_packed_context};
+pub use convert::common::{decode_quorum, encode_quorum};
 pub use datatype::{decode_data_type, encode_data_type};
 pub use delta::{
     BASES_BYTES_MAX, DeltaPlan, DeltaReader, DeltaWriter, decode_record_with_delta, encode_record_delta,

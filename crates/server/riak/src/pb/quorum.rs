@@ -5,30 +5,9 @@ use cartwheel_core::Quorum;
 
 use super::refusal::Refusal;
 
-const ONE: u32 = u32::MAX - 1;
-const QUORUM: u32 = u32::MAX - 2;
-const ALL: u32 = u32::MAX - 3;
-const DEFAULT: u32 = u32::MAX - 4;
-
 /// Returns `None` for numbers that exceed the N of any cluster.
 pub fn quorum_of(code: u32) -> Option<Quorum> {
-    Some(match code {
-        ONE => Quorum::One,
-        QUORUM => Quorum::Majority,
-        ALL => Quorum::All,
-        DEFAULT => Quorum::Default,
-        count => Quorum::Count(u8::try_from(count).ok()?),
-    })
-}
-
-pub fn code_of(quorum: Quorum) -> u32 {
-    match quorum {
-        Quorum::One => ONE,
-        Quorum::Majority => QUORUM,
-        Quorum::All => ALL,
-        Quorum::Default => DEFAULT,
-        Quorum::Count(count) => count.into(),
-    }
+    cartwheel_wire::decode_quorum("quorum", code).ok()
 }
 
 /// Returns the bucket's default if the quorum is missing. `n` is only used in the error.
@@ -66,6 +45,7 @@ pub(super) fn homes(n_val: Option<u32>, n: u8) -> Result<Option<u8>, Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pb::code_of;
 
     #[test]
     fn words_have_riaks_codes() {
@@ -81,11 +61,11 @@ mod tests {
     #[test]
     fn a_missing_quorum_differs_from_zero() {
         assert_eq!(optional(None, 3), Ok(None));
-        assert_eq!(optional(Some(DEFAULT), 3), Ok(None));
+        assert_eq!(optional(Some(code_of(Quorum::Default)), 3), Ok(None));
         assert_eq!(optional(Some(0), 3), Ok(Some(Quorum::Count(0))));
         assert_eq!(required(None, 3), Ok(Quorum::Default));
         assert_eq!(required(Some(1_000), 3), Err(Refusal::QuorumBeyondN { n: 3 }));
-        assert_eq!(confirms(Some(QUORUM), 3), Ok(Some(2)));
+        assert_eq!(confirms(Some(code_of(Quorum::Majority)), 3), Ok(Some(2)));
         assert_eq!(homes(Some(4), 3), Err(Refusal::Replicas { asked: 4, n: 3 }));
     }
 }

@@ -10,7 +10,7 @@ use cartwheel_core::membership::{
 use cartwheel_core::ring::{HOMES_MAX, Partition, Phase, Ring, RingEpoch, RingVersion};
 
 use super::{
-    Codes, Result, choice, copy, decode_list, decode_nodes, from_code, narrow, out_of_range, present,
+    Result, choice, codes, copy, decode_list, decode_nodes, from_code, narrow, out_of_range, present,
     required, to_code,
 };
 use crate::error::{DecodeError, check_limit};
@@ -55,13 +55,7 @@ impl TryFrom<proto::Cluster> for Cluster {
     }
 }
 
-const STATUSES: &Codes<MemberStatus, proto::MemberStatus> = &[
-    (MemberStatus::Joining, proto::MemberStatus::Joining),
-    (MemberStatus::Member, proto::MemberStatus::Member),
-    (MemberStatus::Leaving, proto::MemberStatus::Leaving),
-    (MemberStatus::Left, proto::MemberStatus::Left),
-    (MemberStatus::Removed, proto::MemberStatus::Removed),
-];
+codes!(STATUSES: MemberStatus => proto::MemberStatus { Joining, Member, Leaving, Left, Removed });
 
 fn encode_member((node, member): (&NodeId, &Member)) -> proto::Member {
     let Member { status, contact, share, progress, boots, lost } = member;
@@ -164,8 +158,7 @@ impl TryFrom<proto::Progress> for Progress {
     }
 }
 
-const PHASES: &Codes<Phase, proto::Phase> =
-    &[(Phase::Copying, proto::Phase::Copying), (Phase::Switching, proto::Phase::Switching)];
+codes!(PHASES: Phase => proto::Phase { Copying, Switching });
 
 impl From<&Ring> for proto::Ring {
     fn from(ring: &Ring) -> Self {
@@ -233,8 +226,7 @@ impl TryFrom<proto::StagedChanges> for Register<BTreeMap<NodeId, Change>> {
     }
 }
 
-const DEPARTURES: &Codes<Departure, proto::Departure> =
-    &[(Departure::Alive, proto::Departure::Alive), (Departure::Dead, proto::Departure::Dead)];
+codes!(DEPARTURES: Departure => proto::Departure { Alive, Dead });
 
 pub fn encode_staged((node, change): (&NodeId, &Change)) -> proto::StagedChange {
     let change = match change {

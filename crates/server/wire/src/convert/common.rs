@@ -82,6 +82,7 @@ const MAJORITY: u32 = u32::MAX - 2;
 const ALL: u32 = u32::MAX - 3;
 const DEFAULT: u32 = u32::MAX - 4;
 
+/// Returns Riak's number for a quorum.
 pub fn encode_quorum(quorum: Quorum) -> u32 {
     match quorum {
         Quorum::One => ONE,
@@ -92,6 +93,11 @@ pub fn encode_quorum(quorum: Quorum) -> u32 {
     }
 }
 
+/// Converts Riak's number to a quorum.
+///
+/// # Errors
+///
+/// Fails, naming `field`, if the number exceeds the N of any cluster.
 pub fn decode_quorum(field: &'static str, number: u32) -> Result<Quorum> {
     Ok(match number {
         ONE => Quorum::One,

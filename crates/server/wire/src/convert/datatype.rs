@@ -11,7 +11,7 @@ use cartwheel_core::datatype::{
 use cartwheel_core::version::{Actor, Dot, VersionVector};
 
 use super::{
-    Codes, Result, checked_items, choice, decode_all, decode_list, encode_all, from_code, from_halves,
+    Result, checked_items, choice, codes, decode_all, decode_list, encode_all, from_code, from_halves,
     optional, out_of_range, present, required, to_code, to_halves,
 };
 use crate::error::{DecodeError, check_limit};
@@ -301,13 +301,7 @@ impl TryFrom<proto::Removal> for Removal {
     }
 }
 
-const FIELD_KINDS: &Codes<FieldKind, proto::FieldKind> = &[
-    (FieldKind::Counter, proto::FieldKind::Counter),
-    (FieldKind::Register, proto::FieldKind::Register),
-    (FieldKind::Map, proto::FieldKind::Map),
-    (FieldKind::Flag, proto::FieldKind::Flag),
-    (FieldKind::Set, proto::FieldKind::Set),
-];
+codes!(FIELD_KINDS: FieldKind => proto::FieldKind { Counter, Register, Map, Flag, Set });
 
 impl From<&Field> for proto::Field {
     fn from(Field { name, kind }: &Field) -> Self {

@@ -9,7 +9,7 @@ use cartwheel_core::{Answer, ClientError, InvalidRequest, Needs, QuorumKind, Unm
 
 use super::record::{decode_expiry, encode_expiry};
 use super::{
-    Codes, Result, choice, decode_nodes, encode_nodes, from_code, from_halves, narrow, optional, required,
+    Result, choice, codes, decode_nodes, encode_nodes, from_code, from_halves, narrow, optional, required,
     to_code, to_halves, to_nanos,
 };
 use crate::error::DecodeError;
@@ -162,18 +162,9 @@ impl TryFrom<proto::Answer> for Answer {
     }
 }
 
-const QUORUMS: &Codes<QuorumKind, proto::QuorumKind> = &[
-    (QuorumKind::R, proto::QuorumKind::R),
-    (QuorumKind::Pr, proto::QuorumKind::Pr),
-    (QuorumKind::W, proto::QuorumKind::W),
-    (QuorumKind::Pw, proto::QuorumKind::Pw),
-];
+codes!(QUORUMS: QuorumKind => proto::QuorumKind { R, Pr, W, Pw });
 
-const CONDITIONS: &Codes<UnmetCondition, proto::UnmetCondition> = &[
-    (UnmetCondition::Found, proto::UnmetCondition::Found),
-    (UnmetCondition::NotFound, proto::UnmetCondition::NotFound),
-    (UnmetCondition::Modified, proto::UnmetCondition::Modified),
-];
+codes!(CONDITIONS: UnmetCondition => proto::UnmetCondition { Found, NotFound, Modified });
 
 impl From<&ClientError> for proto::ClientError {
     fn from(error: &ClientError) -> Self {

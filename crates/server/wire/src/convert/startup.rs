@@ -10,17 +10,13 @@ use cartwheel_core::{Boot, Config, NodeConfig, RepairMechanisms};
 
 use super::common::{decode_quorum, encode_quorum};
 use super::{
-    Codes, Result, copy, encode_nodes, from_code, narrow, optional, out_of_range, required, to_code, to_nanos,
+    Result, codes, copy, encode_nodes, from_code, narrow, optional, out_of_range, required, to_code, to_nanos,
 };
 use crate::error::DecodeError;
 use crate::proto;
 
 // The policy used by a planted bug is omitted, because no real node uses it.
-const POLICIES: &Codes<Policy, proto::Policy> = &[
-    (Policy::KeepSiblings, proto::Policy::KeepSiblings),
-    (Policy::LastWriteWins, proto::Policy::LastWriteWins),
-    (Policy::OneValue, proto::Policy::OneValue),
-];
+codes!(POLICIES: Policy => proto::Policy { KeepSiblings, LastWriteWins, OneValue });
 
 // There are too many settings to destructure. The compiler still flags a new field of `Config` below, where
 // one is constructed.

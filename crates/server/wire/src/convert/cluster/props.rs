@@ -5,18 +5,12 @@ use cartwheel_core::membership::Register;
 
 use crate::convert::common::{encode_quorum, optional_quorum};
 use crate::convert::{
-    Codes, Result, copy, decode_list, from_code, narrow_optional, out_of_range, present, to_code,
+    Result, codes, copy, decode_list, from_code, narrow_optional, out_of_range, present, to_code,
 };
 use crate::error::check_limit;
 use crate::proto::{self, WrittenProps, WrittenType};
 
-const DATATYPES: &Codes<Datatype, proto::DataTypeKind> = &[
-    (Datatype::Counter, proto::DataTypeKind::Counter),
-    (Datatype::Set, proto::DataTypeKind::Set),
-    (Datatype::Map, proto::DataTypeKind::Map),
-    (Datatype::Gset, proto::DataTypeKind::Gset),
-    (Datatype::Hll, proto::DataTypeKind::Hll),
-];
+codes!(DATATYPES: Datatype => proto::DataTypeKind { Counter, Set, Map, Gset, Hll });
 
 pub fn encode_props((bucket, register): (&Bucket, &Register<Props>)) -> WrittenProps {
     let Register { count, by, value: props } = register;

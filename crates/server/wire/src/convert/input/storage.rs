@@ -10,17 +10,14 @@ use cartwheel_core::storage::{Page, RecordSummary, StorageError, Ticket};
 use cartwheel_core::version::{Digest, Siblings};
 
 use crate::convert::{
-    Codes, Result, choice, decode_all, encode_all, encode_nodes, from_code, from_halves, optional,
+    Result, choice, codes, decode_all, encode_all, encode_nodes, from_code, from_halves, optional,
     out_of_range, required, to_code, to_halves, unknown_code,
 };
 use crate::error::DecodeError;
 use crate::proto::completion::Outcome;
 use crate::proto::{self, StorageOp};
 
-const ERRORS: &Codes<StorageError, proto::StorageError> = &[
-    (StorageError::Failed, proto::StorageError::Failed),
-    (StorageError::Corrupt, proto::StorageError::Corrupt),
-];
+codes!(ERRORS: StorageError => proto::StorageError { Failed, Corrupt });
 
 impl From<&Completion> for proto::Completion {
     fn from(completion: &Completion) -> Self {
