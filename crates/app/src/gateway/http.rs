@@ -1,16 +1,12 @@
 //! The HTTP API of a simulated node. Listings are returned in one piece.
 
 use bytes::Bytes;
-use cartwheel_core::AdminOp;
-use cartwheel_core::membership::PlanError;
-use cartwheel_riak::ErrorCode;
-use cartwheel_riak::http::{BucketProps, Call, PropsVerb, Refusal, Response, pong, refused, request_id};
-use cartwheel_riak::limits::{HEADER_BYTES_MAX, HEADERS_MAX};
-use cartwheel_riak::props::Owner;
-use cartwheel_riak::serve::{Node, Unavailable, http as serve};
+use cartwheel_riak::http::{Call, Refusal, Response, ResponseForm, pong, refused, request_id};
+use cartwheel_riak::limits::{HEADER_BYTES_MAX, HEADERS_MAX, UNSTREAMED_BYTES_MAX};
+use cartwheel_riak::serve::{Node, http as serve};
 use http::{Request, StatusCode};
 
-use super::node::SimulatedNode;
+use super::node::{SimulatedNode, needs_stream};
 
 pub async fn serve(node: &SimulatedNode, request: Request<Bytes>) -> Response {
     if request.headers().len() > HEADERS_MAX || head_bytes(&request) > HEADER_BYTES_MAX {
@@ -52,6 +48,7 @@ async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Respon
     }
     let id = request_id(&head.headers)?.unwrap_or_else(|| node.new_request_id());
     let either = |result: Result<Response, Box<Response>>| result.unwrap_or_else(|response| *response);
+    let too_long = Refusal::ListTooLong { limit: UNSTREAMED_BYTES_MAX };
     Ok(match Call::parse(&head, node.defaults())? {
         Call::Ping => pong(),
         Call::Resources(resources) => resources.render(),
@@ -59,38 +56,25 @@ async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Respon
         Call::Put(put) => either(serve::put(node, id, &put, body).await),
         Call::Delete(delete) => either(serve::delete(node, id, &delete).await),
         Call::DataType(call) => either(serve::data_type(node, id, &call, async { Ok(Box::new(body)) }).await),
-        Call::Props(call) => props(node, &call, &body).await?,
+        Call::Props(call) => {
+            serve::props(node, &call, async { call.props(&body) }, |response, _| response).await?
+        }
         Call::List(list) => match node.list(list.listing(), None).await {
+            Ok(entries)
+                if !matches!(list.form, ResponseForm::Stream | ResponseForm::Nothing)
+                    && needs_stream(&entries) =>
+            {
+                return Err(too_long);
+            }
             Ok(entries) => list.whole(list.all(None, entries.iter())),
             Err(error) => list.refusal(&error).unwrap_or_else(|| list.whole(list.error(&error))),
         },
         Call::Index(index) => {
             let entries = node.list(index.listing.clone(), index.term_filter()?).await;
+            if !index.is_streamed && !index.is_head && entries.as_deref().is_ok_and(needs_stream) {
+                return Err(too_long);
+            }
             entries.map_or_else(|error| index.failed(&error), |entries| index.whole(&entries))
         }
-    })
-}
-
-async fn props(node: &SimulatedNode, call: &BucketProps, body: &[u8]) -> Result<Response, Refusal> {
-    let result = match (call.verb, &call.owner) {
-        (PropsVerb::Show, owner) => {
-            let props = node.props(owner).await;
-            return Ok(props.map_or_else(|why| call.failed(&why), |props| call.render(props.as_ref())));
-        }
-        (PropsVerb::Reset, Owner::Type(_)) => return Ok(call.render(None)),
-        (PropsVerb::Reset, Owner::Bucket(bucket)) => {
-            node.change(&call.owner, AdminOp::ResetProps { bucket: bucket.clone() }).await
-        }
-        (PropsVerb::Set, owner) => node.set_props(owner, call.props(body)?).await,
-    };
-    Ok(match result {
-        Ok(()) => call.done(),
-        Err(PlanError::Props(error)) => call.refused(&error),
-        Err(PlanError::Type(error)) => call.type_refused(&error),
-        Err(error) => call.failed(&Unavailable {
-            status: StatusCode::SERVICE_UNAVAILABLE,
-            code: ErrorCode::from(&error),
-            message: error.to_string(),
-        }),
     })
 }

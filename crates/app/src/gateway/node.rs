@@ -5,15 +5,14 @@ use std::cell::Cell;
 use std::future::poll_fn;
 use std::task::Poll;
 
-use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, ClientError};
 use cartwheel_riak::http::Defaults;
-use cartwheel_riak::limits::BODY_BYTES_MAX;
+use cartwheel_riak::limits::{BODY_BYTES_MAX, UNSTREAMED_BYTES_MAX};
 use cartwheel_riak::props::{Owner, OwnerProps};
-use cartwheel_riak::serve::{Failure, Node, Reply, Step, Unavailable};
+use cartwheel_riak::serve::{ChangeError, Failure, Node, Reply, Step, Unavailable};
 use cartwheel_riak::{ContextFormat, TermFilter};
 use cartwheel_sim::internal::application::Ticket;
 use http::StatusCode;
@@ -99,20 +98,11 @@ impl SimulatedNode {
         let is_wanted = |entry: &Entry| filter.as_ref().is_none_or(|filter| filter.admits(entry));
         Ok(entries?.into_iter().filter(is_wanted).take(entries_max).collect())
     }
+}
 
-    pub async fn change(&self, owner: &Owner, op: AdminOp) -> Result<(), PlanError> {
-        // Called for its side effect: it records whether the bucket type is unknown to the node.
-        _ = self.props(owner).await;
-        let Answered::Changed(result) = self.ask(Question::Change(op)).await else { unreachable!("{WRONG}") };
-        if !matches!(result, Err(PlanError::Props(_) | PlanError::Type(_))) {
-            self.validity.set(Validity::Valid);
-        }
-        result
-    }
-
-    pub async fn set_props(&self, owner: &Owner, props: Props) -> Result<(), PlanError> {
-        self.change(owner, owner.op_to_set(props)).await
-    }
+/// Returns whether a real node would send `entries` only as a stream.
+pub fn needs_stream(entries: &[Entry]) -> bool {
+    entries.iter().map(Entry::bytes).sum::<usize>() > UNSTREAMED_BYTES_MAX
 }
 
 const WRONG: &str = "each question gets an answer of its kind";
@@ -145,6 +135,23 @@ impl Node for SimulatedNode {
                 .map_or(Validity::Valid, |failure| Validity::of(&failure.error, &key, bytes)),
         );
         result.map(|reply| Reply { answer: reply.answer.shown_to_client(request), ..reply })
+    }
+
+    async fn change_props(&self, owner: &Owner, op: AdminOp) -> Result<(), ChangeError> {
+        // Called for its side effect: it records whether the bucket type is unknown to the node.
+        _ = self.props(owner).await;
+        let Answered::Changed(result) = self.ask(Question::Change(op)).await else { unreachable!("{WRONG}") };
+        if !matches!(result, Err(PlanError::Props(_) | PlanError::Type(_))) {
+            self.validity.set(Validity::Valid);
+        }
+        result.map_err(|error| ChangeError {
+            fallback: Unavailable {
+                status: StatusCode::SERVICE_UNAVAILABLE,
+                code: (&error).into(),
+                message: error.to_string(),
+            },
+            cause: Some(Box::new(error)),
+        })
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {

@@ -1,20 +1,19 @@
 //! The protocol buffers API of a simulated node. Listings are returned in a single message.
 
 use bytes::{Bytes, BytesMut};
-use cartwheel_core::AdminOp;
-use cartwheel_core::listing::Listing;
+use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 use cartwheel_riak::pb::message::{
-    RpbBucketProps, RpbGetBucketResp, RpbGetServerInfoResp, RpbIndexBodyResp, RpbIndexResp,
+    RpbGetServerInfoResp, RpbIndexBodyResp, RpbIndexResp,
     RpbListBucketsResp, RpbListKeysResp,
 };
 use cartwheel_riak::pb::{
-    Index, Refusal, Request, bucket_of, code, frame, list_buckets, list_keys, listing_refusal, props,
+    Index, Refusal, Request, bucket_of, code, frame, list_buckets, list_keys, listing_refusal,
 };
 use cartwheel_riak::props::Owner;
 use cartwheel_riak::serve::{Node, Step, pb};
 
-use super::node::SimulatedNode;
+use super::node::{SimulatedNode, needs_stream};
 
 pub async fn serve(node: &SimulatedNode, request: Bytes) -> Bytes {
     let mut out = BytesMut::new();
@@ -47,45 +46,41 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
         Request::ListKeys(request) => {
             frame::put(
                 out,
-                &RpbListKeysResp { keys: names(node, list_keys(&request)?).await?, done: Some(true) },
+                &RpbListKeysResp { keys: names(list(node, list_keys(&request)?).await?), done: Some(true) },
             );
         }
         Request::ListBuckets(request) => {
-            frame::put(
-                out,
-                &RpbListBucketsResp {
-                    buckets: names(node, list_buckets(&request)?).await?,
-                    done: Some(true),
-                },
-            );
+            let entries = list(node, list_buckets(&request)?).await?;
+            if !request.stream() && needs_stream(&entries) {
+                return Err(pb::list_too_long());
+            }
+            frame::put(out, &RpbListBucketsResp { buckets: names(entries), done: Some(true) });
         }
         Request::Index(request) => query(node, &Index::new(&request)?, out).await?,
         Request::GetBucket(request) => {
             frame::put(
                 out,
-                &get_props(node, &Owner::Bucket(bucket(&request.bucket_type, &request.bucket))).await?,
+                &pb::get_props(node, &Owner::Bucket(bucket(&request.bucket_type, &request.bucket))).await?,
             );
         }
         Request::GetBucketType(request) => {
-            frame::put(out, &get_props(node, &Owner::Type(request.bucket_type.to_vec())).await?);
+            frame::put(out, &pb::get_props(node, &Owner::Type(request.bucket_type.to_vec())).await?);
         }
         Request::SetBucket(request) => {
-            set_props(
+            pb::set_props(
                 node,
                 &Owner::Bucket(bucket(&request.bucket_type, &request.bucket)),
                 &request.props,
-                out,
             )
             .await?;
+            frame::put_bare(out, code::SET_BUCKET_RESP);
         }
         Request::SetBucketType(request) => {
-            set_props(node, &Owner::Type(request.bucket_type.to_vec()), &request.props, out).await?;
+            pb::set_props(node, &Owner::Type(request.bucket_type.to_vec()), &request.props).await?;
+            frame::put_bare(out, code::SET_BUCKET_RESP);
         }
         Request::ResetBucket(request) => {
-            let bucket = bucket(&request.bucket_type, &request.bucket);
-            let owner = Owner::Bucket(bucket.clone());
-            let result = node.change(&owner, AdminOp::ResetProps { bucket }).await;
-            result.map_err(|error| props::to_refusal(&owner, &error))?;
+            pb::reset_props(node, bucket(&request.bucket_type, &request.bucket)).await?;
             frame::put_bare(out, code::RESET_BUCKET_RESP);
         }
         _ => return Err(Refusal::Unsupported("this message in a simulation")),
@@ -97,10 +92,12 @@ pub fn server_info(node: u32) -> RpbGetServerInfoResp {
     RpbGetServerInfoResp { node: Some(format!("n{node}").into()), server_version: Some("3.2.3".into()) }
 }
 
-async fn names(node: &SimulatedNode, listing: Listing) -> Result<Vec<Bytes>, Refusal> {
-    let entries =
-        node.list(listing.clone(), None).await.map_err(|error| listing_refusal(&listing.query, &error))?;
-    Ok(entries.into_iter().map(|entry| entry.key).collect())
+async fn list(node: &SimulatedNode, listing: Listing) -> Result<Vec<Entry>, Refusal> {
+    node.list(listing.clone(), None).await.map_err(|error| listing_refusal(&listing.query, &error))
+}
+
+fn names(entries: Vec<Entry>) -> Vec<Bytes> {
+    entries.into_iter().map(|entry| entry.key).collect()
 }
 
 async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Result<(), Refusal> {
@@ -108,6 +105,9 @@ async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Resul
     let entries = entries.map_err(|error| listing_refusal(&index.listing.query, &error))?;
     let continuation = index.continuation(entries.len(), entries.last());
     if !index.has_bodies {
+        if !index.is_streamed && needs_stream(&entries) {
+            return Err(pb::list_too_long());
+        }
         let done = index.is_streamed.then_some(true);
         frame::put(out, &RpbIndexResp { continuation, done, ..index.found(&entries) });
         return Ok(());
@@ -118,21 +118,5 @@ async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Resul
         objects.extend(Index::object(&key, &answer, node.defaults().context_format)?);
     }
     frame::put(out, &RpbIndexBodyResp { objects, continuation, done: Some(true) });
-    Ok(())
-}
-
-async fn get_props(node: &SimulatedNode, owner: &Owner) -> Result<RpbGetBucketResp, Refusal> {
-    props::render(owner, node.props(owner).await?.as_ref())
-}
-
-async fn set_props(
-    node: &SimulatedNode,
-    owner: &Owner,
-    message: &RpbBucketProps,
-    out: &mut BytesMut,
-) -> Result<(), Refusal> {
-    let result = node.set_props(owner, props::parse(message, node.defaults().n)?).await;
-    result.map_err(|error| props::to_refusal(owner, &error))?;
-    frame::put_bare(out, code::SET_BUCKET_RESP);
     Ok(())
 }

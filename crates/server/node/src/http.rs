@@ -10,7 +10,6 @@ mod header_names;
 pub(crate) mod health;
 mod listings;
 mod pages;
-mod props;
 mod stream;
 mod types;
 mod web_pages;
@@ -40,6 +39,7 @@ use self::stream::{ApiResponse, ResponseBody};
 use crate::admin::cluster::AdminError;
 use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
+use crate::clients::ignored_props::with_warning;
 use crate::clients::linger::discard_input;
 use crate::clients::socket::ClientSocket;
 use crate::clients::write_timeout::{WriteTimeout, WriteTimeoutStream};
@@ -256,7 +256,10 @@ impl ClientApi {
             Call::Get(get) => serve::get(client, id, &get).await,
             Call::Delete(delete) => serve::delete(client, id, &delete).await?,
             Call::DataType(call) => serve::data_type(client, id, &call, self.bodies.read_json(body)).await?,
-            Call::Props(props) => self.props(&props, body).await?,
+            Call::Props(call) => {
+                let props = async { call.props(&self.bodies.read_json(body).await?.bytes) };
+                serve::props(client, &call, props, with_warning).await?
+            }
             Call::List(list) => return self.list(list, reauthorization()).await,
             Call::Index(index) => return self.index(*index, reauthorization()).await,
             Call::Put(put) => {

@@ -12,7 +12,6 @@ mod dispatch;
 mod incoming;
 mod listings;
 mod outgoing;
-mod props;
 mod session;
 
 use std::io;

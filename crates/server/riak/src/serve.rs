@@ -1,4 +1,4 @@
-//! Serves key requests for both APIs, each as a sequence of steps. The production node and the application
+//! Serves keys and properties for both APIs, in a sequence of steps. The production node and the application
 //! simulator run the same functions, each with its own [`Node`].
 
 pub mod http;
@@ -12,8 +12,9 @@ use ::http::StatusCode;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
 use cartwheel_core::id::RequestId;
+use cartwheel_core::membership::PlanError;
 use cartwheel_core::version::{Context, Policy};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
+use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 
 use crate::http::Defaults;
 use crate::props::{Owner, OwnerProps};
@@ -34,6 +35,18 @@ pub trait Node {
 
     /// Returns `None` if the bucket type does not exist.
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable>;
+
+    /// Runs `op`, which sets or resets the properties of `owner`.
+    async fn change_props(&self, owner: &Owner, op: AdminOp) -> Result<(), ChangeError>;
+}
+
+/// The reason why properties were not changed.
+#[derive(Debug)]
+pub struct ChangeError {
+    /// The core's error, if the request reached it.
+    pub cause: Option<Box<PlanError>>,
+    /// The response to use if Riak has none for `cause`.
+    pub fallback: Unavailable,
 }
 
 /// One request to the core. A client request can take several steps.

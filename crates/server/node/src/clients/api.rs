@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
-use cartwheel_core::{ClientError, ClientOp};
+use cartwheel_core::{AdminOp, ClientError, ClientOp};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{self, Reply, Step, Unavailable};
@@ -155,10 +154,6 @@ impl ClientApi {
     pub async fn props_of(&self, owner: &Owner) -> Result<Option<OwnerProps>, AdminError> {
         self.send_request(|answer| NodeRequest::Props(owner.clone(), answer)).await?
     }
-
-    pub async fn set_props(&self, owner: &Owner, props: Props) -> Result<AdminAnswer, AdminError> {
-        self.change(owner.op_to_set(props)).await
-    }
 }
 
 impl serve::Node for ClientConnection {
@@ -203,6 +198,13 @@ impl serve::Node for ClientConnection {
             result.map(|reply| reply.answer.shown_to_client(request)).map_err(|failure| failure.error);
         running.finish(&result);
         result.map(|answer| Reply { answer, homes }).map_err(|error| serve::Failure { error, is_not_applied })
+    }
+
+    async fn change_props(&self, _: &Owner, op: AdminOp) -> Result<(), serve::ChangeError> {
+        let result = self.api.change(op).await;
+        result
+            .map(drop)
+            .map_err(|error| serve::ChangeError { cause: error.why.clone(), fallback: error.into() })
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {

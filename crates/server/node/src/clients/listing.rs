@@ -3,15 +3,13 @@
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Part};
 use cartwheel_riak::TermFilter;
+use cartwheel_riak::limits::UNSTREAMED_BYTES_MAX;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::clients::api::ClientApi;
 use crate::metrics::ListingMetrics;
 use crate::security::{Denial, Reauthorization};
 use crate::server::{ListingCall, NodeRequest};
-
-/// The maximum size of a response that is not streamed.
-pub(crate) const UNSTREAMED_BYTES_MAX: usize = 64 << 20;
 
 pub(crate) struct ListingParts {
     /// Aborts the listing if its user loses the permission.

@@ -3,12 +3,13 @@
 
 use cartwheel_core::listing::{Entry, ListingError};
 use cartwheel_riak::http::{Index, ListRequest, Refusal, ResponseForm};
+use cartwheel_riak::limits::UNSTREAMED_BYTES_MAX;
 use cartwheel_riak::props::OwnerProps;
 
 use super::RequestFailure;
 use super::stream::{ApiResponse, ChunkSender, chunk_channel};
 use crate::clients::api::ClientApi;
-use crate::clients::listing::{ListingParts, UNSTREAMED_BYTES_MAX};
+use crate::clients::listing::ListingParts;
 use crate::runtime;
 use crate::security::{Denial, Reauthorization};
 

@@ -7,7 +7,7 @@ use cartwheel_riak::props::Owner;
 use cartwheel_riak::serve::pb as serve;
 
 use super::outgoing::ResponseWriter;
-use super::{RequestFailure, listings, props};
+use super::{RequestFailure, listings};
 use crate::clients::api::ClientApi;
 use crate::clients::connection::ClientConnection;
 use crate::metrics::RIAK_VERSION;
@@ -41,23 +41,23 @@ pub(super) async fn run(
         Request::Coverage(_) => return Err(unsupported("a coverage plan")),
         Request::GetBucket(request) => {
             let bucket = bucket_of(request.bucket_type.as_deref(), &request.bucket);
-            out.send(&props::get(api, Owner::Bucket(bucket)).await?).await?;
+            out.send(&serve::get_props(client, &Owner::Bucket(bucket)).await?).await?;
         }
         Request::SetBucket(request) => {
             let bucket = bucket_of(request.bucket_type.as_deref(), &request.bucket);
-            props::set(api, Owner::Bucket(bucket), &request.props).await?;
+            serve::set_props(client, &Owner::Bucket(bucket), &request.props).await?;
             out.send_bare(code::SET_BUCKET_RESP);
         }
         Request::ResetBucket(request) => {
             let bucket = bucket_of(request.bucket_type.as_deref(), &request.bucket);
-            props::reset(api, bucket).await?;
+            serve::reset_props(client, bucket).await?;
             out.send_bare(code::RESET_BUCKET_RESP);
         }
         Request::GetBucketType(request) => {
-            out.send(&props::get(api, Owner::Type(request.bucket_type.to_vec())).await?).await?;
+            out.send(&serve::get_props(client, &Owner::Type(request.bucket_type.to_vec())).await?).await?;
         }
         Request::SetBucketType(request) => {
-            props::set(api, Owner::Type(request.bucket_type.to_vec()), &request.props).await?;
+            serve::set_props(client, &Owner::Type(request.bucket_type.to_vec()), &request.props).await?;
             out.send_bare(code::SET_BUCKET_RESP);
         }
         Request::DtFetch(request) => out.send(&serve::fetch(client, &request).await?).await?,

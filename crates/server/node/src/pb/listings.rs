@@ -9,12 +9,13 @@ use cartwheel_riak::pb::message::{
 };
 use cartwheel_riak::pb::{Index, Refusal, list_buckets, list_keys, listing_refusal};
 use cartwheel_riak::serve::Step;
+use cartwheel_riak::serve::pb::list_too_long;
 
 use super::RequestFailure;
 use super::outgoing::ResponseWriter;
 use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
-use crate::clients::listing::{ListingParts, UNSTREAMED_BYTES_MAX};
+use crate::clients::listing::ListingParts;
 use crate::security::Reauthorization;
 
 /// Sends the keys of a bucket as they are found.
@@ -68,11 +69,7 @@ async fn send_names<M: CodedMessage>(
 
 async fn collect(parts: &mut ListingParts, query: &Query) -> Result<Vec<Entry>, RequestFailure> {
     let failed = |error: ListingError| listing_refusal(query, &error).into();
-    let too_long = || {
-        let why = format!("the list is longer than {UNSTREAMED_BYTES_MAX} bytes: ask for it as a stream");
-        Refusal::Invalid(why).into()
-    };
-    parts.collect(failed, too_long).await
+    parts.collect(failed, || list_too_long().into()).await
 }
 
 pub(super) async fn index(

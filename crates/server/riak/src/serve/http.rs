@@ -1,13 +1,15 @@
-//! Serves objects and data types over HTTP. Errors are returned as responses too.
+//! Serves objects, data types and properties over HTTP. Errors are returned as responses too.
 
 use bytes::Bytes;
+use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::membership::PlanError;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Answer, ClientError, ClientOp};
+use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp};
 use http::HeaderName;
 
 use super::{Failure, Node, Reply, Step, read, read_for_delete, update};
-use crate::http::{DataType, Delete, Get, Put, Refusal, Response, refused};
+use crate::http::{BucketProps, DataType, Delete, Get, PropsVerb, Put, Refusal, Response, refused};
 use crate::props::Owner;
 
 fn boxed(refusal: &Refusal) -> Box<Response> {
@@ -125,4 +127,37 @@ pub async fn data_type<B: AsRef<Bytes>>(
     let op = super::after_attempts(op, id, call.attempt);
     let written = Outcome::of(update(node, id, &key, op, call.timeout, call.shows_value()).await);
     Ok(written.mark(call.render(&admitted, &key, &written.result)))
+}
+
+/// Shows, sets or resets properties. Awaits `new_props` only to set them, and on success passes the response
+/// through `annotate`.
+pub async fn props(
+    node: &impl Node,
+    call: &BucketProps,
+    new_props: impl Future<Output = Result<Props, Refusal>>,
+    annotate: fn(Response, &Props) -> Response,
+) -> Result<Response, Refusal> {
+    let owner = &call.owner;
+    let result = match (call.verb, owner) {
+        (PropsVerb::Show, _) => {
+            let props = node.props(owner).await;
+            return Ok(props.map_or_else(|why| call.failed(&why), |props| call.render(props.as_ref())));
+        }
+        (PropsVerb::Reset, Owner::Type(_)) => return Ok(call.render(None)),
+        (PropsVerb::Reset, Owner::Bucket(bucket)) => node
+            .change_props(owner, AdminOp::ResetProps { bucket: bucket.clone() })
+            .await
+            .map(|()| call.done()),
+        (PropsVerb::Set, _) => {
+            let props = new_props.await?;
+            node.change_props(owner, owner.op_to_set(props.clone()))
+                .await
+                .map(|()| annotate(call.done(), &props))
+        }
+    };
+    Ok(result.unwrap_or_else(|error| match error.cause.as_deref() {
+        Some(PlanError::Props(cause)) => call.refused(cause),
+        Some(PlanError::Type(cause)) => call.type_refused(cause),
+        _ => call.failed(&error.fallback),
+    }))
 }

@@ -1,15 +1,18 @@
-//! Serves objects and data types over protocol buffers.
+//! Serves objects, data types and properties over protocol buffers.
 
 use bytes::Bytes;
+use cartwheel_core::AdminOp;
 use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::id::RequestId;
 
 use super::{Node, Reply, Step, read, read_for_delete};
+use crate::limits::UNSTREAMED_BYTES_MAX;
 use crate::pb::message::{
-    DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterGetResp,
-    RpbCounterUpdateReq, RpbCounterUpdateResp, RpbDelReq, RpbGetReq, RpbGetResp, RpbPutReq, RpbPutResp,
+    DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbBucketProps, RpbCounterGetReq, RpbCounterGetResp,
+    RpbCounterUpdateReq, RpbCounterUpdateResp, RpbDelReq, RpbGetBucketResp, RpbGetReq, RpbGetResp, RpbPutReq,
+    RpbPutResp,
 };
-use crate::pb::{Delete, DtFetch, DtUpdate, Get, LegacyCounter, Put, Refusal, kind_of, request_id};
+use crate::pb::{Delete, DtFetch, DtUpdate, Get, LegacyCounter, Put, Refusal, kind_of, props, request_id};
 use crate::props::Owner;
 
 pub async fn get(node: &impl Node, request: &RpbGetReq) -> Result<RpbGetResp, Refusal> {
@@ -101,6 +104,31 @@ pub async fn update_counter(
     let op = super::after_attempts(counter.op(&effective_props)?, id, attempt);
     let answer = super::update(node, id, &counter.key, op, None, counter.returns_value).await?;
     Ok(RpbCounterUpdateResp { value: counter.value(&answer)? })
+}
+
+pub async fn get_props(node: &impl Node, owner: &Owner) -> Result<RpbGetBucketResp, Refusal> {
+    props::render(owner, node.props(owner).await?.as_ref())
+}
+
+pub async fn set_props(node: &impl Node, owner: &Owner, message: &RpbBucketProps) -> Result<(), Refusal> {
+    change_props(node, owner, owner.op_to_set(props::parse(message, node.defaults().n)?)).await
+}
+
+/// As in Riak, this succeeds even if the bucket type does not exist.
+pub async fn reset_props(node: &impl Node, bucket: Bucket) -> Result<(), Refusal> {
+    change_props(node, &Owner::Bucket(bucket.clone()), AdminOp::ResetProps { bucket }).await
+}
+
+/// Returns the error for a listing that exceeds [`UNSTREAMED_BYTES_MAX`].
+pub fn list_too_long() -> Refusal {
+    Refusal::Invalid(format!("the list is longer than {UNSTREAMED_BYTES_MAX} bytes: ask for it as a stream"))
+}
+
+async fn change_props(node: &impl Node, owner: &Owner, op: AdminOp) -> Result<(), Refusal> {
+    node.change_props(owner, op).await.map_err(|error| match error.cause {
+        Some(cause) => props::to_refusal(owner, &cause),
+        None => error.fallback.into(),
+    })
 }
 
 /// Returns `None` if the bucket type does not exist.

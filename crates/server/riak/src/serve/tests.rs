@@ -27,6 +27,10 @@ struct FixedNode {
 }
 
 impl Node for FixedNode {
+    async fn change_props(&self, _: &Owner, _: AdminOp) -> Result<(), ChangeError> {
+        unreachable!("these tests change no properties")
+    }
+
     fn defaults(&self) -> &Defaults {
         const { &Defaults::new(3) }
     }
