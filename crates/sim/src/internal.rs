@@ -15,6 +15,7 @@ pub use crate::scenario::promise::Promise;
 pub use crate::search::{corpus, fuzz, shrink, swarm, triage};
 pub use crate::trace::describe::fault as fault_in_words;
 pub use crate::trace::fault_name::fault_name;
+pub use crate::util::parallel;
 pub use crate::workload::transcript::Transcript;
 pub use crate::world::nemesis;
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod lookup;
 pub(crate) mod node_index;
+pub mod parallel;
 pub mod words;
 
 /// Defines an enum, and in the module `released` its frozen copy, which lacks the variants under `added`.

@@ -5,6 +5,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use cartwheel_sim::internal::fuzz::{Shard, parse_seeds, parse_shard};
+
 use super::Settings;
 
 const SEEDS: &str = "CARTWHEEL_SEEDS";
@@ -19,15 +21,14 @@ const FRESH_SEED_MAX: u64 = 1_000_000_000_000;
 pub struct Plan {
     /// The seeds of all shards combined.
     pub seeds: Range<u64>,
-    /// This shard's number, starting at 1, and the number of shards.
-    pub shard: (u64, u64),
+    pub shard: Shard,
     /// No new seed is started after this time.
     pub deadline: Option<Instant>,
 }
 
 impl Plan {
     pub fn only(seed: u64) -> Self {
-        Self { seeds: seed..seed.saturating_add(1), shard: (1, 1), deadline: None }
+        Self { seeds: seed..seed.saturating_add(1), shard: Shard::WHOLE, deadline: None }
     }
 
     pub fn new(settings: &Settings, variable: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
@@ -46,7 +47,7 @@ impl Plan {
         let shard = match variable(SHARD) {
             Some(text) => parse_shard(&text)
                 .ok_or_else(|| format!("{SHARD}={text:?}; expected I/N with 1 <= I <= N, such as 3/20"))?,
-            None => settings.shard.unwrap_or((1, 1)),
+            None => settings.shard.map_or(Shard::WHOLE, |(shard, of)| Shard { shard, of }),
         };
         let mut seeds = settings.seeds.clone();
         if settings.has_default_seeds && seconds.is_some() {
@@ -57,7 +58,9 @@ impl Plan {
             Some(text) if text == "fresh" => is_fresh = true,
             Some(text) => {
                 let expected = "expected `fresh`, a range such as 100..200, or a count";
-                seeds = parse_seeds(&text).ok_or_else(|| format!("{SEEDS}={text:?}; {expected}"))?;
+                seeds = parse_seeds(&text)
+                    .filter(|seeds| seeds.end <= SEED_MAX)
+                    .ok_or_else(|| format!("{SEEDS}={text:?}; {expected}"))?;
                 is_fresh = false;
             }
             None => {}
@@ -76,32 +79,17 @@ impl Plan {
     /// Returns this shard's seeds. Shards are interleaved, so each gets its share of the seeds that fit into
     /// a time budget.
     pub fn own_seeds(&self) -> impl Iterator<Item = u64> + Send + use<> {
-        let (shard, shards) = self.shard;
-        (self.seeds.start.saturating_add(shard - 1)..self.seeds.end).step_by(shards as usize)
+        self.shard.seeds(self.seeds.clone())
     }
 
     /// Returns the number of seeds in this shard, or `None` if only the time budget limits them.
     pub fn count(&self) -> Option<u64> {
-        let (shard, shards) = self.shard;
-        (self.seeds.end < SEED_MAX)
-            .then(|| (self.seeds.end - self.seeds.start).saturating_sub(shard - 1).div_ceil(shards))
+        (self.seeds.end < SEED_MAX).then(|| self.shard.count(&self.seeds))
     }
 
     pub fn is_over(&self) -> bool {
         self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
     }
-}
-
-fn parse_shard(text: &str) -> Option<(u64, u64)> {
-    let (shard, shards) = text.split_once('/')?;
-    let shard = shard.parse().ok()?;
-    let shards = shards.parse().ok()?;
-    (1..=shards).contains(&shard).then_some((shard, shards))
-}
-
-fn parse_seeds(text: &str) -> Option<Range<u64>> {
-    let (from, to) = text.split_once("..").unwrap_or(("0", text));
-    Some(from.parse().ok()?..to.parse().ok()?).filter(|seeds| !seeds.is_empty() && seeds.end <= SEED_MAX)
 }
 
 #[cfg(test)]

@@ -6,6 +6,8 @@ use std::sync::Mutex;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+use cartwheel_sim::internal::parallel;
+
 const INTERVAL: Duration = Duration::from_secs(20);
 
 pub struct Progress {
@@ -43,16 +45,7 @@ impl Progress {
     }
 
     pub fn during<T>(&self, work: impl FnOnce() -> T) -> T {
-        let (working, ended) = channel::<()>();
-        std::thread::scope(|scope| {
-            scope.spawn(move || {
-                while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                    print(&self.line());
-                }
-            });
-            let _working = working;
-            work()
-        })
+        parallel::with_ticker(INTERVAL, || print(&self.line()), work)
     }
 
     fn line(&self) -> String {

@@ -5,6 +5,7 @@ use std::fmt;
 
 use cartwheel_sim::counted;
 use cartwheel_sim::internal::Promise;
+use cartwheel_sim::internal::fuzz::Shard;
 use cartwheel_sim::internal::text::row;
 use cartwheel_sim::report::{Judgement, Ruling};
 use serde::Serialize;
@@ -164,7 +165,7 @@ impl Summary {
             if plan.seeds.start > 0 {
                 write!(f, "; starting at {}", plan.seeds.start)?;
             }
-            if let (shard, shards @ 2..) = plan.shard {
+            if let Shard { shard, of: shards @ 2.. } = plan.shard {
                 write!(f, "; this is shard {shard}/{shards}")?;
             }
             match plan.count() {

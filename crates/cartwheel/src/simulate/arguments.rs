@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::internal::fuzz::Shard;
+use cartwheel_sim::internal::fuzz::{Shard, parse_seeds, parse_shard};
 use cartwheel_sim::internal::{Scenario, swarm};
 use cartwheel_sim::scenario::PlantedBug;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
@@ -70,12 +70,7 @@ pub fn threads(requested: Option<u16>) -> usize {
 }
 
 pub fn shard(text: &str) -> Result<Shard, String> {
-    let shard = text.split_once('/').and_then(|(shard, of)| {
-        let shard = shard.parse().ok()?;
-        let of = of.parse().ok()?;
-        (1..=of).contains(&shard).then_some(Shard { shard, of })
-    });
-    shard.ok_or_else(|| "expected I/N with 1 <= I <= N, such as 3/20".into())
+    parse_shard(text).ok_or_else(|| "expected I/N with 1 <= I <= N, such as 3/20".into())
 }
 
 /// The seeds of a campaign.
@@ -98,11 +93,9 @@ pub fn campaign_seeds(text: &str) -> Result<Seeds, String> {
 
 /// Parses `FROM..TO`, or a count of seeds starting at 0. An empty range is an error.
 pub fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let (from, to) = text.split_once("..").unwrap_or(("0", text));
-    match (from.parse(), to.parse()) {
-        (Ok(from), Ok(to)) if from < to => Ok(from..to),
-        _ => Err("expected FROM..TO with FROM below TO, such as 0..1000, or a count, such as 200".into()),
-    }
+    parse_seeds(text).ok_or_else(|| {
+        "expected FROM..TO with FROM below TO, such as 0..1000, or a count, such as 200".into()
+    })
 }
 
 #[cfg(test)]

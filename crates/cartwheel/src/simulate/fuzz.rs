@@ -135,11 +135,11 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(Seeds::Fresh(first)) = args.seeds {
         print_progress(&row("seeds", format!("fresh, from {first}")));
     }
-    let (mut campaign, totals) = search::search(args, scenario.as_ref(), corpus.as_mut(), &watch);
+    let mut campaign = search::search(args, scenario.as_ref(), corpus.as_mut(), &watch);
     if let (Some(scenario), Some(report), None) = (&scenario, campaign.failures.first_mut(), &corpus) {
         args.scenario_of_seed(Some(scenario), report.seed).diagnose_settle(report);
     }
-    let mut findings = Findings::new(args, &campaign, totals, began.elapsed(), watch.unfinished());
+    let mut findings = Findings::new(args, &campaign, began.elapsed(), watch.unfinished());
     if args.prints_data() && findings.stopped_by == Some(StopReason::Signal) {
         findings.stop_note().iter().for_each(print_progress);
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cartwheel_sim::internal::cause::Sentence;
+use cartwheel_sim::internal::parallel;
 use cartwheel_sim::internal::{Observers, Scenario, Transcript, text};
 use cartwheel_sim::report::page;
 use cartwheel_sim::scenario::{Origin, PlantedBug};
@@ -286,22 +287,18 @@ fn run_and_write(
 
 /// Calls `run`, which publishes its simulated time through its argument. Shows a progress bar if it takes
 /// longer than [`PROGRESS_DELAY`].
-pub fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
+pub fn with_progress<T>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T) -> T {
     let now_ns = AtomicU64::new(0);
-    std::thread::scope(|scope| {
-        let running = scope.spawn(|| run(&now_ns));
-        let duration_ms = scenario.duration.ns() / 1_000_000;
-        let bar = progress_bar(Some(duration_ms), "{bar:40} {msg} simulated, {elapsed} of {duration}");
-        let began = Instant::now();
-        while !running.is_finished() {
-            std::thread::sleep(POLL_INTERVAL);
-            if began.elapsed() > PROGRESS_DELAY {
-                let now_ms = now_ns.load(Ordering::Relaxed) / 1_000_000;
-                bar.set_message(format!("{} s", now_ms / 1_000));
-                bar.set_position(now_ms.min(duration_ms));
-            }
+    let duration_ms = scenario.duration.ns() / 1_000_000;
+    let bar = progress_bar(Some(duration_ms), "{bar:40} {msg} simulated, {elapsed} of {duration}");
+    let show = || {
+        if bar.elapsed() > PROGRESS_DELAY {
+            let now_ms = now_ns.load(Ordering::Relaxed) / 1_000_000;
+            bar.set_message(format!("{} s", now_ms / 1_000));
+            bar.set_position(now_ms.min(duration_ms));
         }
-        bar.finish_and_clear();
-        running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    })
+    };
+    let result = parallel::with_ticker(POLL_INTERVAL, show, || run(&now_ns));
+    bar.finish_and_clear();
+    result
 }

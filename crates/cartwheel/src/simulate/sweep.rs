@@ -18,6 +18,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 
 use cartwheel_sim::internal::fuzz::Shard;
+use cartwheel_sim::internal::parallel;
 
 use self::comparison::ComparisonArgs;
 use self::plan::Plan;
@@ -145,26 +146,19 @@ fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>>
     let bar = progress_bar(Some(planned), template);
     let watch = Watch::default();
     let lines = Mutex::new(OrderedLines::new(runs.clone()));
-    let next = Mutex::new(runs);
-    let take_run = || next.lock().expect("no thread panics while it takes a run").next();
-    let show = |(run, row): &(u64, Vec<Cell>)| {
+    let work = |run| {
+        let row = plan.run(run, &watch, samples)?;
         bar.inc(1);
         if args.json {
             bar.suspend(|| {
-                lines.lock().expect("no thread panics while it prints").add(*run, json(&plan.columns, row));
+                lines.lock().expect("no thread panics while it prints").add(run, json(&plan.columns, &row));
             });
         }
+        Some(row)
     };
-    let work = || {
-        let rows = std::iter::from_fn(take_run).map_while(|run| Some((run, plan.run(run, &watch, samples)?)));
-        rows.inspect(show).collect::<Vec<_>>()
-    };
-    let mut rows: Vec<_> = watch.during(&bar, || {
-        std::thread::scope(|scope| {
-            let workers: Vec<_> = (0..arguments::threads(args.threads)).map(|_| scope.spawn(work)).collect();
-            workers.into_iter().flat_map(|worker| worker.join().expect("no run panics")).collect()
-        })
-    });
+    let runs = runs.take_while(|_| watch::signal().is_none());
+    let rows = watch.during(&bar, || parallel::map(arguments::threads(args.threads), runs, work));
+    let rows: Vec<_> = rows.into_iter().flatten().collect();
     bar.finish_and_clear();
     lines.into_inner().into_iter().for_each(OrderedLines::finish);
     if let Some(signal) = watch::signal() {
@@ -174,8 +168,7 @@ fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>>
             rows.len()
         ));
     }
-    rows.sort_by_key(|(run, _)| *run);
-    rows.into_iter().map(|(_, row)| row).collect()
+    rows
 }
 
 fn print_summary(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), String> {

@@ -7,6 +7,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use cartwheel_sim::internal::parallel;
 use cartwheel_sim::internal::{Observers, Scenario};
 use cartwheel_sim::{OperationRow, Report};
 use indicatif::ProgressBar;
@@ -91,21 +92,15 @@ impl Watch {
 
     /// Calls `work`, and reports slow runs in the meantime.
     pub fn during<T>(&self, bar: &ProgressBar, work: impl FnOnce() -> T) -> T {
-        let (working, ended) = channel::<()>();
-        std::thread::scope(|scope| {
-            scope.spawn(move || {
-                while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
-                    for (name, run) in
-                        self.running().iter_mut().filter(|(_, run)| run.began.elapsed() >= run.report_after)
-                    {
-                        run.report_after *= 2;
-                        bar.suspend(|| print_progress(&format!("slow          {}", run.describe(name))));
-                    }
-                }
-            });
-            let _working = working;
-            work()
-        })
+        let report_slow_runs = || {
+            for (name, run) in
+                self.running().iter_mut().filter(|(_, run)| run.began.elapsed() >= run.report_after)
+            {
+                run.report_after *= 2;
+                bar.suspend(|| print_progress(&format!("slow          {}", run.describe(name))));
+            }
+        };
+        parallel::with_ticker(Duration::from_secs(1), report_slow_runs, work)
     }
 
     /// Describes the runs that were interrupted by a signal.

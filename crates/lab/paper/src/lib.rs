@@ -12,6 +12,7 @@ pub mod siblings;
 
 use std::sync::Mutex;
 
+use cartwheel_sim::internal::parallel;
 use cartwheel_sim::streams::{Draws, mix};
 
 pub use comparison::{Comparison, Row, Section, Source};
@@ -28,21 +29,14 @@ pub struct Lab<'a> {
 impl Lab<'_> {
     /// Returns the result of `work` for each number below `parts`, in order.
     fn in_parallel<T: Send>(&self, step: &str, parts: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
-        let next = Mutex::new(0..parts);
-        let done = Mutex::new(Vec::new());
-        let take = || next.lock().expect("no thread panics while holding the lock").next();
-        let worker = || {
-            while let Some(part) = take() {
-                let result = work(part);
-                let mut done = done.lock().expect("no thread panics while holding the lock");
-                done.push((part, result));
-                (self.progress)(step, done.len(), parts);
-            }
-        };
-        std::thread::scope(|scope| (0..self.threads.max(1)).for_each(|_| _ = scope.spawn(worker)));
-        let mut done = done.into_inner().expect("no thread has panicked");
-        done.sort_by_key(|(part, _)| *part);
-        done.into_iter().map(|(_, result)| result).collect()
+        let done = Mutex::new(0);
+        parallel::map(self.threads, 0..parts, |part| {
+            let result = work(part);
+            let mut done = done.lock().expect("no thread panics while holding the lock");
+            *done += 1;
+            (self.progress)(step, *done, parts);
+            result
+        })
     }
 
     /// Returns an independent random stream for each combination of `labels`.

@@ -97,8 +97,9 @@ pub fn fuzz_files_with_corpus(
 ) -> (Campaign, BTreeMap<u64, ScenarioFile>) {
     let fresh = |seed| fresh(seed).to_open();
     let run = |scenario: &internal::Scenario, seed| run(&ScenarioFile::of(scenario.clone()), seed);
-    let campaign = corpus
-        .grow(|corpus| open::fuzz_with_corpus(seeds, threads, on_failure, corpus, fresh, run, progress));
+    let fuzzer = open::Fuzzer::new(threads, on_failure);
+    corpus.grow(|corpus| fuzzer.run_with_corpus(seeds, corpus, fresh, run, progress));
+    let campaign = fuzzer.finish();
     let mutants =
         campaign.mutants.iter().map(|(seed, mutant)| (*seed, ScenarioFile::of(mutant.clone()))).collect();
     (Campaign::of(campaign), mutants)

@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard};
 
 use cartwheel_check::Judgement;
 
 use super::corpus::{Corpus, GENERATION};
 use crate::report::Report;
+use crate::report::pairs::FeaturePairs;
+use crate::report::states::ReachedStates;
 use crate::scenario::counter::Counter;
 use crate::scenario::file::Scenario;
+use crate::util::parallel;
 
 /// The combined results of a campaign's runs.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -33,6 +36,29 @@ pub struct Campaign {
     /// The scenarios of the failing runs that were mutants, by seed. The seed alone is not enough to
     /// reproduce these runs.
     pub mutants: BTreeMap<u64, Scenario>,
+    /// The pairs of features that occurred together.
+    pub pairs: FeaturePairs,
+    /// The protocol states that were reached.
+    pub states: ReachedStates,
+    /// For each fault, the number of seeds in which it was never injected. See [`Self::add_missed_faults`].
+    pub missed_faults: BTreeMap<String, u64>,
+    /// The counts in `happened` that are parts of compound faults, by counter name.
+    pub parts_of_faults: BTreeMap<String, u64>,
+    /// In leader mode, the number of keys whose histories were checked, and the number that were not
+    /// linearizable.
+    pub linearizable: (u64, u64),
+    /// The number of seeds with a `red` verdict that their scenario expects.
+    pub expected_red: u64,
+    /// The number of writes that those seeds lost.
+    pub expected_losses: u64,
+    /// The number of writes that all seeds lost.
+    pub lost_writes: u64,
+    /// The total number of client requests.
+    pub requests: u64,
+    /// The number of those that succeeded.
+    pub requests_succeeded: u64,
+    /// The highest 99th percentile of any seed for gets and for puts, or `None` if none succeeded.
+    pub p99_us_max: [Option<u64>; 2],
 }
 
 /// What a campaign does when a seed fails.
@@ -71,6 +97,20 @@ impl Shard {
     }
 }
 
+/// Parses `I/N`.
+pub fn parse_shard(text: &str) -> Option<Shard> {
+    let (shard, of) = text.split_once('/')?;
+    let shard = shard.parse().ok()?;
+    let of = of.parse().ok()?;
+    (1..=of).contains(&shard).then_some(Shard { shard, of })
+}
+
+/// Parses `FROM..TO`, or a count of seeds starting at 0. Returns `None` for an empty range.
+pub fn parse_seeds(text: &str) -> Option<Range<u64>> {
+    let (from, to) = text.split_once("..").unwrap_or(("0", text));
+    Some(from.parse().ok()?..to.parse().ok()?).filter(|seeds| !seeds.is_empty())
+}
+
 /// Calls `run` for each of `seeds` on `threads` threads. If `run` returns `None`, the campaign stops and that
 /// seed does not count.
 ///
@@ -83,91 +123,112 @@ pub fn fuzz(
     run: impl Fn(u64) -> Option<Report> + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
-    let next = Mutex::new(seeds);
-    let stop = AtomicBool::new(false);
-    let campaign = Mutex::new(Campaign::default());
-    let work = || {
-        while !stop.load(Ordering::Relaxed) {
-            let Some(seed) = next.lock().expect("no thread has panicked with the lock").next() else {
-                return;
-            };
-            let report = panic::catch_unwind(AssertUnwindSafe(|| run(seed))).unwrap_or_else(|_| {
-                stop.store(true, Ordering::Relaxed);
-                panic!("the run of seed {seed} panicked");
-            });
-            let Some(report) = report else { return stop.store(true, Ordering::Relaxed) };
-            let continues = progress(&report);
-            if !continues || (!report.expectations_hold && on_failure == FailurePolicy::Stop) {
-                stop.store(true, Ordering::Relaxed);
-            }
-            campaign.lock().expect("no thread has panicked with the lock").add(report);
-        }
-    };
-    std::thread::scope(|scope| {
-        for _ in 0..threads.max(1) {
-            scope.spawn(work);
-        }
-    });
-    let mut campaign = campaign.into_inner().expect("no thread has panicked with the lock");
-    campaign.failures.sort_by_key(|report| report.seed);
-    if on_failure == FailurePolicy::Stop {
-        // All seeds below the first failing one were run. Which later ones ran depends on thread timing, so
-        // drop them.
-        campaign.failures.truncate(1);
-    }
-    campaign
+    let fuzzer = Fuzzer::new(threads, on_failure);
+    fuzzer.run(seeds, run, progress);
+    fuzzer.finish()
 }
 
-/// Like [`fuzz`], but guided by coverage.
-///
-/// The seeds run in generations. For each seed, `corpus` provides either a new scenario from `fresh` or a
-/// mutant of an earlier one. After each generation, the corpus keeps the scenarios that reached something
-/// new.
-pub fn fuzz_with_corpus(
-    mut seeds: impl Iterator<Item = u64>,
+/// A campaign in progress.
+pub struct Fuzzer {
     threads: usize,
     on_failure: FailurePolicy,
-    corpus: &mut Corpus,
-    fresh: impl Fn(u64) -> Scenario + Sync,
-    run: impl Fn(&Scenario, u64) -> Option<Report> + Sync,
-    progress: impl Fn(&Report) -> bool + Sync,
-) -> Campaign {
-    let mut whole = Campaign::default();
-    let continues = AtomicBool::new(true);
-    while continues.load(Ordering::Relaxed) {
-        let generation: Vec<u64> = seeds.by_ref().take(GENERATION).collect();
-        if generation.is_empty() {
-            break;
-        }
-        let known = corpus.clone();
-        let of_seed = |seed| known.scenario(seed, fresh(seed));
-        let reports = Mutex::new(BTreeMap::new());
-        let run = |seed| {
-            let report = run(&of_seed(seed), seed);
-            continues.fetch_and(report.is_some(), Ordering::Relaxed);
-            report
-        };
-        let campaign = fuzz(generation.into_iter(), threads, on_failure, run, |report| {
-            reports.lock().expect("no thread has panicked with the lock").insert(report.seed, report.clone());
-            let continue_after = progress(report);
-            continues.fetch_and(continue_after, Ordering::Relaxed);
-            continue_after
+    is_stopped: AtomicBool,
+    campaign: Mutex<Campaign>,
+}
+
+impl Fuzzer {
+    /// Creates a campaign that has run no seeds.
+    pub fn new(threads: usize, on_failure: FailurePolicy) -> Self {
+        Self { threads, on_failure, is_stopped: AtomicBool::new(false), campaign: Mutex::default() }
+    }
+
+    /// Returns the results so far. They include a run by the time that `progress` receives its report.
+    pub fn campaign(&self) -> MutexGuard<'_, Campaign> {
+        self.campaign.lock().expect("no thread has panicked with the lock")
+    }
+
+    /// Runs `seeds` as described for [`fuzz`].
+    pub fn run(
+        &self,
+        seeds: impl Iterator<Item = u64> + Send,
+        run: impl Fn(u64) -> Option<Report> + Sync,
+        progress: impl Fn(&Report) -> bool + Sync,
+    ) {
+        parallel::map(self.threads, self.until_stopped(seeds), |seed| {
+            _ = self.run_seed(seed, &run, &progress)
         });
-        let reports = reports.into_inner().expect("no thread has panicked with the lock");
-        corpus.learn(reports.into_iter().map(|(seed, report)| (of_seed(seed), report)));
-        let has_failed = !campaign.failures.is_empty();
-        for Report { seed, .. } in &campaign.failures {
-            let scenario = of_seed(*seed);
-            if scenario != fresh(*seed) {
-                whole.mutants.insert(*seed, scenario);
+    }
+
+    /// Like [`Self::run`], but guided by coverage.
+    ///
+    /// The seeds run in generations. For each seed, `corpus` provides either a new scenario from `fresh` or a
+    /// mutant of an earlier one. After each generation, the corpus keeps the scenarios that reached something
+    /// new.
+    pub fn run_with_corpus(
+        &self,
+        mut seeds: impl Iterator<Item = u64>,
+        corpus: &mut Corpus,
+        fresh: impl Fn(u64) -> Scenario + Sync,
+        run: impl Fn(&Scenario, u64) -> Option<Report> + Sync,
+        progress: impl Fn(&Report) -> bool + Sync,
+    ) {
+        loop {
+            let generation: Vec<u64> = self.until_stopped(&mut seeds).take(GENERATION).collect();
+            if generation.is_empty() {
+                return;
             }
-        }
-        whole.join(campaign);
-        if has_failed && on_failure == FailurePolicy::Stop {
-            break;
+            let runs = parallel::map(self.threads, self.until_stopped(generation.into_iter()), |seed| {
+                let scenario = corpus.scenario(seed, fresh(seed));
+                let report = self.run_seed(seed, |seed| run(&scenario, seed), &progress)?;
+                if !report.expectations_hold && scenario != fresh(seed) {
+                    self.campaign().mutants.insert(seed, scenario.clone());
+                }
+                Some((seed, (scenario, report)))
+            });
+            corpus.learn(BTreeMap::from_iter(runs.into_iter().flatten()).into_values());
         }
     }
-    whole
+
+    /// Returns the final results.
+    pub fn finish(self) -> Campaign {
+        let mut campaign = std::mem::take(&mut *self.campaign());
+        campaign.failures.sort_by_key(|report| report.seed);
+        if self.on_failure == FailurePolicy::Stop {
+            // All seeds below the first failing one were run. Which later ones ran depends on thread timing,
+            // so drop them.
+            campaign.failures.truncate(1);
+            campaign.mutants.retain(|seed, _| *seed == campaign.failures[0].seed);
+        }
+        campaign
+    }
+
+    /// Unlike `take_while`, this consumes no seed after the stop.
+    fn until_stopped(&self, mut seeds: impl Iterator<Item = u64>) -> impl Iterator<Item = u64> {
+        std::iter::from_fn(move || if self.is_stopped.load(Ordering::Relaxed) { None } else { seeds.next() })
+    }
+
+    fn stop(&self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
+    }
+
+    fn run_seed(
+        &self,
+        seed: u64,
+        run: impl Fn(u64) -> Option<Report>,
+        progress: impl Fn(&Report) -> bool,
+    ) -> Option<Report> {
+        let result = panic::catch_unwind(AssertUnwindSafe(|| run(seed)));
+        let Ok(Some(report)) = result else {
+            self.stop();
+            assert!(result.is_ok(), "the run of seed {seed} panicked");
+            return None;
+        };
+        self.campaign().add(&report);
+        if !progress(&report) || (!report.expectations_hold && self.on_failure == FailurePolicy::Stop) {
+            self.stop();
+        }
+        Some(report)
+    }
 }
 
 impl Campaign {
@@ -182,28 +243,48 @@ impl Campaign {
         self.failures.is_empty() && self.judgement.guarantees.values().all(|ruling| ruling.cases() == 0)
     }
 
-    fn join(&mut self, other: Self) {
-        self.seeds += other.seeds;
-        self.simulated_ns += other.simulated_ns;
-        self.events += other.events;
-        self.acked_writes += other.acked_writes;
-        for (counter, count) in other.happened {
-            *self.happened.entry(counter).or_default() += count;
-        }
-        self.judgement.add(&other.judgement);
-        self.failures.extend(other.failures);
+    /// Returns the total simulated time in hours.
+    pub fn simulated_hours(&self) -> f64 {
+        self.simulated_ns as f64 / 3.6e12
     }
 
-    fn add(&mut self, report: Report) {
-        self.join(Self {
-            seeds: 1,
-            simulated_ns: report.simulated_ns.into(),
-            events: report.events,
-            acked_writes: report.acked_writes,
-            happened: report.counts(),
-            judgement: report.judgement.clone(),
-            failures: if report.expectations_hold { Vec::new() } else { vec![report] },
-            mutants: BTreeMap::new(),
-        });
+    /// Counts the faults that a run missed. This is left to the caller, because it only makes sense if all
+    /// seeds have the same faults.
+    pub fn add_missed_faults(&mut self, report: &Report) {
+        for sentence in &report.missed_faults {
+            *self.missed_faults.entry(sentence.clone()).or_default() += 1;
+        }
+    }
+
+    fn add(&mut self, report: &Report) {
+        self.seeds += 1;
+        self.simulated_ns += u128::from(report.simulated_ns);
+        self.events += report.events;
+        self.acked_writes += report.acked_writes;
+        self.lost_writes += report.lost_writes;
+        self.requests += report.operations();
+        self.judgement.add(&report.judgement);
+        self.pairs.add(&report.measurements.pairs);
+        self.states.add(report.measurements.states());
+        for (counter, count) in report.counts() {
+            *self.happened.entry(counter).or_default() += count;
+        }
+        for (name, count) in &report.measurements.parts_of_faults {
+            *self.parts_of_faults.entry(name.clone()).or_default() += count;
+        }
+        for (max, requests) in self.p99_us_max.iter_mut().zip([report.gets, report.puts]) {
+            self.requests_succeeded += requests.succeeded;
+            *max = (*max).max((requests.succeeded > 0).then_some(requests.latency.p99_us));
+        }
+        if let Some(ruling) = report.oracles.get(Report::LINEARIZABLE) {
+            self.linearizable.0 += ruling.cases();
+            self.linearizable.1 += ruling.violations();
+        }
+        if !report.expectations_hold {
+            self.failures.push(report.clone());
+        } else if report.verdict == "red" {
+            self.expected_red += 1;
+            self.expected_losses += report.lost_writes;
+        }
     }
 }

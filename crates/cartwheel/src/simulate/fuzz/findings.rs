@@ -13,13 +13,11 @@ use cartwheel_sim::internal::triage::FailureKind;
 use serde::Serialize;
 
 use super::Args;
-use super::search::Totals;
 use crate::simulate::shrink::ShrunkFile;
 use crate::simulate::watch;
 
 pub struct Findings<'a> {
     pub campaign: &'a Campaign,
-    pub totals: Totals,
     pub failures: Vec<Failure<'a>>,
     /// The failure groups. Empty before triage.
     pub groups: Vec<Group>,
@@ -91,13 +89,7 @@ pub enum StopReason {
 }
 
 impl<'a> Findings<'a> {
-    pub fn new(
-        args: &Args,
-        campaign: &'a Campaign,
-        totals: Totals,
-        took: Duration,
-        unfinished: Vec<String>,
-    ) -> Self {
+    pub fn new(args: &Args, campaign: &'a Campaign, took: Duration, unfinished: Vec<String>) -> Self {
         let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds());
         let failures = campaign.failures.iter().map(|report| {
             let mutant = campaign.mutants.get(&report.seed);
@@ -123,7 +115,7 @@ impl<'a> Findings<'a> {
         };
         let failures = failures.collect();
         let seeds_planned = if args.is_endless() { campaign.seeds } else { seeds_planned };
-        Self { campaign, totals, failures, groups: Vec::new(), seeds_planned, stopped_by, unfinished, took }
+        Self { campaign, failures, groups: Vec::new(), seeds_planned, stopped_by, unfinished, took }
     }
 
     pub fn set_groups(&mut self, groups: Vec<Group>) {
@@ -206,19 +198,15 @@ impl<'a> Findings<'a> {
         })
     }
 
-    pub fn simulated_hours(&self) -> f64 {
-        self.campaign.simulated_ns as f64 / 3.6e12
-    }
-
     pub fn to_json(&self) -> String {
-        let (cases, violations) = self.totals.linearizable;
+        let (cases, violations) = self.campaign.linearizable;
         let findings = serde_json::json!({
             "build": cartwheel_sim::BUILD,
             "seeds": self.campaign.seeds,
             "seeds_planned": self.seeds_planned,
             "stopped_by": self.stopped_by,
             "unfinished": self.unfinished,
-            "simulated_hours": self.simulated_hours(),
+            "simulated_hours": self.campaign.simulated_hours(),
             "events": self.campaign.events,
             "acked_writes": self.campaign.acked_writes,
             "wall_seconds": self.took.as_secs_f64(),
@@ -227,10 +215,10 @@ impl<'a> Findings<'a> {
             "service": self.campaign.judgement.service,
             "exemptions": self.campaign.judgement.exemptions,
             "skipped": self.campaign.judgement.skipped,
-            "missed_faults": self.totals.missed_faults,
+            "missed_faults": self.campaign.missed_faults,
             "linearizable": (cases > 0).then(|| serde_json::json!({ "cases": cases, "violations": violations })),
-            "missing_pairs": self.totals.pairs.missing(),
-            "missing_states": self.totals.states.missing(),
+            "missing_pairs": self.campaign.pairs.missing(),
+            "missing_states": self.campaign.states.missing(),
             "nothing_checked": self.nothing_checked(),
             "failures": self.failures,
             "groups": Vec::from_iter(self.groups.iter().map(|group| self.group_to_json(group))),

@@ -1,5 +1,6 @@
 //! The human-readable summary of a campaign: the result, then each group of failures, then the totals.
 
+use cartwheel_sim::internal::fuzz::Campaign;
 use cartwheel_sim::internal::text::{self, milliseconds, plural, row};
 use cartwheel_sim::internal::{Counter, ReachedStates};
 use cartwheel_sim::report::{FeaturePairs, Guarantee, Judge, Ruling, percent};
@@ -7,7 +8,6 @@ use cartwheel_sim::{BUILD, Report};
 
 use super::Args;
 use super::findings::{Findings, StopReason};
-use super::search::Totals;
 use crate::common::output::print_line;
 use crate::simulate::rows::{print_cause, print_command, print_row, print_rows};
 use crate::simulate::watch;
@@ -81,26 +81,26 @@ pub fn print_group(findings: &Findings<'_>, index: usize) {
 pub fn print_totals(args: &Args, findings: &Findings<'_>) {
     let campaign = findings.campaign;
     print_rows(stop_row(findings).filter(|_| findings.stopped_by == Some(StopReason::Failure)));
-    let faults = text::whole_faults(campaign.happened.clone(), &findings.totals.parts_of_faults);
+    let faults = text::whole_faults(campaign.happened.clone(), &campaign.parts_of_faults);
     if args.details {
         print_rows([text::injected(&faults)]);
-        print_rows(missed_faults(findings, 1));
-        print_rows(service(findings));
-        print_rows(all_checks(findings));
-        print_rows(expected_red(findings));
-        print_rows(coverage(findings));
+        print_rows(missed_faults(campaign, 1));
+        print_rows(service(campaign));
+        print_rows(all_checks(campaign));
+        print_rows(expected_red(campaign));
+        print_rows(coverage(campaign));
         print_row("speed", speed(findings));
     } else if campaign.seeds > 0 {
         print_rows([text::injected_briefly(&faults)]);
-        let mut missed = missed_faults(findings, campaign.seeds);
+        let mut missed = missed_faults(campaign, campaign.seeds);
         if missed.len() > MISSED_MAX {
             let more = row("", format!("... and {} more", missed.len() - MISSED_MAX));
             missed.splice(MISSED_MAX.., [more]);
         }
         print_rows(missed);
-        print_rows(service(findings));
+        print_rows(service(campaign));
         if findings.failures.is_empty() {
-            print_rows(checks(findings));
+            print_rows(checks(campaign));
         }
     }
     print_row("ran", size(findings));
@@ -112,9 +112,9 @@ fn stop_row(findings: &Findings<'_>) -> Option<String> {
 }
 
 /// Returns a row for each fault that was missed in at least `seeds_min` seeds.
-fn missed_faults(findings: &Findings<'_>, seeds_min: u64) -> Vec<String> {
-    let all = plural(findings.campaign.seeds, "seed", "seeds");
-    let missed = findings.totals.missed_faults.iter().filter(|(_, seeds)| **seeds >= seeds_min);
+fn missed_faults(campaign: &Campaign, seeds_min: u64) -> Vec<String> {
+    let all = plural(campaign.seeds, "seed", "seeds");
+    let missed = campaign.missed_faults.iter().filter(|(_, seeds)| **seeds >= seeds_min);
     missed
         .map(|(sentence, seeds)| {
             row("missed", format!("in {seeds} of {all}, {}", text::missed_fault(sentence)))
@@ -122,15 +122,12 @@ fn missed_faults(findings: &Findings<'_>, seeds_min: u64) -> Vec<String> {
         .collect()
 }
 
-fn service(findings: &Findings<'_>) -> Vec<String> {
-    let totals = &findings.totals;
-    let mut availability = percent(totals.requests_succeeded as f64 / totals.requests as f64);
-    if totals.requests > 0 {
-        availability += &format!(" of {}", plural(totals.requests, "request", "requests"));
+fn service(campaign: &Campaign) -> Vec<String> {
+    let mut availability = percent(campaign.requests_succeeded as f64 / campaign.requests as f64);
+    if campaign.requests > 0 {
+        availability += &format!(" of {}", plural(campaign.requests, "request", "requests"));
     }
-    let p99 = |max_us: Option<u64>| max_us.map_or("unknown".into(), milliseconds);
-    let gets = p99(totals.get_p99_us_max);
-    let puts = p99(totals.put_p99_us_max);
+    let [gets, puts] = campaign.p99_us_max.map(|max_us| max_us.map_or("unknown".into(), milliseconds));
     vec![
         row("availability", availability),
         row("latency", format!("highest p99 of a seed: get {gets}, put {puts}")),
@@ -138,16 +135,16 @@ fn service(findings: &Findings<'_>) -> Vec<String> {
 }
 
 /// Returns a few rows that summarize the checks of a campaign without failures.
-fn checks(findings: &Findings<'_>) -> Vec<String> {
-    let judgement = &findings.campaign.judgement;
+fn checks(campaign: &Campaign) -> Vec<String> {
+    let judgement = &campaign.judgement;
     let name = |judge| match judge {
-        Judge::Guarantee(Guarantee::Kept) if findings.totals.lost_writes > 0 => {
+        Judge::Guarantee(Guarantee::Kept) if campaign.lost_writes > 0 => {
             "Kept (apart from the allowed cases)".into()
         }
         _ => judge.to_string(),
     };
     let mut cases = Vec::from_iter(judgement.rulings().map(|(judge, ruling)| (name(judge), ruling.cases())));
-    if let Some(ruling) = linearizability(findings) {
+    if let Some(ruling) = linearizability(campaign) {
         let remark = if ruling.violations() > 0 { " (apart from the expected violations)" } else { "" };
         cases.push((format!("{}{remark}", Report::LINEARIZABLE), ruling.cases()));
     }
@@ -161,7 +158,7 @@ fn checks(findings: &Findings<'_>) -> Vec<String> {
     let parts = [
         (cases, "documented exception", "documented exceptions"),
         (
-            findings.totals.expected_red,
+            campaign.expected_red,
             "seed whose scenario expects a violation",
             "seeds whose scenarios expect violations",
         ),
@@ -173,8 +170,8 @@ fn checks(findings: &Findings<'_>) -> Vec<String> {
     rows
 }
 
-fn expected_red(findings: &Findings<'_>) -> Option<String> {
-    let Totals { expected_red, expected_losses, .. } = findings.totals;
+fn expected_red(campaign: &Campaign) -> Option<String> {
+    let Campaign { expected_red, expected_losses, .. } = *campaign;
     let seeds = plural(expected_red, "seed is red as its", "seeds are red as their");
     let losses = match expected_losses {
         0 => String::new(),
@@ -183,34 +180,34 @@ fn expected_red(findings: &Findings<'_>) -> Option<String> {
     (expected_red > 0).then(|| row("expected", format!("{seeds} scenario allows{losses}")))
 }
 
-fn all_checks(findings: &Findings<'_>) -> Vec<String> {
-    let mut rows = text::judges(&findings.campaign.judgement, findings.totals.lost_writes);
+fn all_checks(campaign: &Campaign) -> Vec<String> {
+    let mut rows = text::judges(&campaign.judgement, campaign.lost_writes);
     let words = "The responses for each key fit one order";
     rows.extend(
-        linearizability(findings).map(|verdict| row(Report::LINEARIZABLE, format!("{words}: {verdict}"))),
+        linearizability(campaign).map(|verdict| row(Report::LINEARIZABLE, format!("{words}: {verdict}"))),
     );
     rows
 }
 
-fn linearizability(findings: &Findings<'_>) -> Option<Ruling> {
-    match findings.totals.linearizable {
+fn linearizability(campaign: &Campaign) -> Option<Ruling> {
+    match campaign.linearizable {
         (0, _) => None,
         (cases, 0) => Some(Ruling::Held { cases }),
         (cases, violations) => Some(Ruling::Broken { cases, violations, examples: Vec::new() }),
     }
 }
 
-fn coverage(findings: &Findings<'_>) -> Vec<String> {
-    let unreached = Vec::from_iter(findings.campaign.never_happened().map(Counter::name));
+fn coverage(campaign: &Campaign) -> Vec<String> {
+    let unreached = Vec::from_iter(campaign.never_happened().map(Counter::name));
     let mut rows = Vec::from_iter((!unreached.is_empty()).then(|| row("never", unreached.join(", "))));
-    let unreached = findings.totals.states.missing();
+    let unreached = campaign.states.missing();
     let all = ReachedStates::default().missing().len();
     rows.push(row(
         "states",
         format!("{} of {all} states of the protocol were reached", all - unreached.len()),
     ));
     rows.extend((!unreached.is_empty()).then(|| row("not reached", unreached.join(", "))));
-    let missing = findings.totals.pairs.missing();
+    let missing = campaign.pairs.missing();
     let allowed = FeaturePairs::default().missing().len();
     rows.push(row("pairs", format!("{} of {allowed} feature pairs were covered", allowed - missing.len())));
     for pairs in missing.chunk_by(|a, b| a[0] == b[0]) {
@@ -222,7 +219,7 @@ fn coverage(findings: &Findings<'_>) -> Vec<String> {
 
 fn size(findings: &Findings<'_>) -> String {
     let campaign = findings.campaign;
-    let simulated = match findings.simulated_hours() {
+    let simulated = match campaign.simulated_hours() {
         hours @ 1.0.. => format!("{hours:.2} simulated hours"),
         hours => format!("{:.1} simulated seconds", hours * 3_600.0),
     };
@@ -233,7 +230,7 @@ fn size(findings: &Findings<'_>) -> String {
 
 fn speed(findings: &Findings<'_>) -> String {
     let wall = findings.took.as_secs_f64().max(1e-9);
-    let hours = findings.simulated_hours() / wall;
+    let hours = findings.campaign.simulated_hours() / wall;
     let events = findings.campaign.events as f64 / wall;
     let seeds = findings.campaign.seeds as f64 / wall;
     format!("per second: {hours:.3} simulated hours, {events:.0} events, {seeds:.1} seeds")

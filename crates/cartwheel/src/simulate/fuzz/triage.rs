@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::fuzz::Campaign;
+use cartwheel_sim::internal::parallel;
 use cartwheel_sim::internal::triage::FailureKind;
 
 use super::Args;
@@ -164,7 +165,7 @@ impl<'a> Triage<'a> {
 
     /// Calls `work` on each of `items` in parallel. Items that have not started when `time` runs out or a
     /// signal arrives yield `None`.
-    fn map_within<I: Sync, T: Send + Sync>(
+    fn map_within<I: Sync, T: Send>(
         &self,
         what: &'static str,
         items: &[I],
@@ -173,20 +174,15 @@ impl<'a> Triage<'a> {
     ) -> Vec<Option<T>> {
         let bar = progress_bar(Some(items.len() as u64), "{spinner} {msg}: {pos}/{len}").with_message(what);
         let began = Instant::now();
-        let results = Vec::from_iter(items.iter().map(|_| OnceLock::new()));
-        let next = AtomicUsize::new(0);
-        let work_on = || {
-            while began.elapsed() < time && watch::signal().is_none() {
-                let index = next.fetch_add(1, Ordering::Relaxed);
-                let Some(item) = items.get(index) else { return };
-                results[index].get_or_init(|| work(item));
-                bar.inc(1);
-            }
-        };
-        let threads = threads(self.args.threads).min(items.len());
-        std::thread::scope(|scope| (0..threads).for_each(|_| _ = scope.spawn(work_on)));
+        let started = items.iter().take_while(|_| began.elapsed() < time && watch::signal().is_none());
+        let mut results = parallel::map(threads(self.args.threads), started, |item| {
+            let result = work(item);
+            bar.inc(1);
+            result
+        });
         bar.finish_and_clear();
-        results.into_iter().map(|result| result.into_inner().flatten()).collect()
+        results.resize_with(items.len(), || None);
+        results
     }
 }
 
