@@ -126,19 +126,23 @@ pub struct ShrunkFile {
     /// The size of the scenario, phrased to follow "shrunk".
     #[serde(skip)]
     pub summary: String,
+    #[serde(skip)]
+    explore: String,
 }
 
 impl ShrunkFile {
     pub fn print_commands(&self) {
         print_command("replay", &self.replay);
-        print_command("explore", &self.replay.replacen("sim run", "explore", 1));
+        print_command("explore", &self.explore);
     }
 }
 
 pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile, String> {
     let ShrunkRun { scenario, report, failure, .. } = &shrunk.run;
     let mut scenario = scenario.clone();
-    let replay = format!("cartwheel sim run {}{}", shell_path(path), flaw_option(scenario.bug()));
+    let arguments = shell_path(path) + &flaw_option(scenario.bug());
+    let replay = format!("cartwheel sim run {arguments}");
+    let explore = format!("cartwheel explore {arguments}");
     let mut about_failure = format!("{}.\n", failure.summary(report));
     let is_green_without = || scenario.clone().with_bug(None).run(report.seed).expectations_hold;
     if let Some(flaw) = scenario.bug().filter(|_| is_green_without()) {
@@ -159,7 +163,7 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile, Stri
     files::write(path, &text)?;
     let differs = rerun::check(path, &text, &scenario, report);
     let summary = summary(seed, shrunk);
-    Ok(ShrunkFile { file: path.display().to_string(), replay, scenario: text, differs, summary })
+    Ok(ShrunkFile { file: path.display().to_string(), replay, scenario: text, differs, summary, explore })
 }
 
 fn summary(seed: u64, shrunk: &Shrunk) -> String {

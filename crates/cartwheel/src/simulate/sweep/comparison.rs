@@ -53,7 +53,7 @@ pub struct Combinations<'a> {
 impl ComparisonArgs {
     /// Validates the column names before any runs.
     pub fn check(&self, columns: &[Column]) -> Result<(), String> {
-        self.column.iter().try_for_each(|name| Quantity::find(name, columns).map(drop))
+        self.column.iter().try_for_each(|name| Quantity::find("--column", name, columns).map(drop))
     }
 
     pub fn print(&self, frame: &Frame) -> Result<(), String> {
@@ -89,14 +89,18 @@ impl ComparisonArgs {
 
     fn quantities<'a>(&'a self, frame: &Frame, usual: &[&'a str]) -> Result<Vec<Quantity<'a>>, String> {
         if self.column.is_empty() {
-            return Ok(usual.iter().filter_map(|name| Quantity::find(name, &frame.columns).ok()).collect());
+            return Ok(usual
+                .iter()
+                .filter_map(|name| Quantity::find("--column", name, &frame.columns).ok())
+                .collect());
         }
-        self.column.iter().map(|name| Quantity::find(name, &frame.columns)).collect()
+        self.column.iter().map(|name| Quantity::find("--column", name, &frame.columns)).collect()
     }
 }
 
 impl<'a> Quantity<'a> {
-    pub fn find(name: &'a str, columns: &[Column]) -> Result<Self, String> {
+    /// `option` is the one that gave the name, for the error message.
+    pub fn find(option: &str, name: &'a str, columns: &[Column]) -> Result<Self, String> {
         let numbers = || columns.iter().enumerate().filter(|(_, column)| column.kind != Kind::Text);
         let position = |name: &str| {
             numbers().find(|(_, column)| column.name == name).map(|(index, _)| index).ok_or_else(|| {
@@ -105,7 +109,7 @@ impl<'a> Quantity<'a> {
                     .map(|(_, column)| column)
                     .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
                 let nearest = nearest.map_or("", |column| &column.name);
-                format!("--column {name}: no such numeric column; the closest match is {nearest}")
+                format!("{option} {name}: no such numeric column; the closest match is {nearest}")
             })
         };
         let (first, second) =

@@ -46,12 +46,8 @@ impl PlotArgs {
     pub fn check(&self, columns: &[Column], dimensions: &[usize]) -> Result<(), String> {
         let Some(path) = &self.plot else { return Ok(()) };
         for name in self.cdf.iter().filter(|name| !is_of_requests(name)) {
-            Quantity::find(name, columns).map_err(|why| {
-                format!(
-                    "{}; for requests: get_latency_us, put_latency_us, behind_us",
-                    why.replacen("--column", "--cdf", 1)
-                )
-            })?;
+            Quantity::find("--cdf", name, columns)
+                .map_err(|why| format!("{why}; for requests: get_latency_us, put_latency_us, behind_us"))?;
         }
         if self.over_time || !self.cdf.is_empty() {
             let lines: usize = dimensions.iter().product();
@@ -176,7 +172,7 @@ impl PlotArgs {
         for runs in &combinations.runs {
             distributions.push(match of_requests {
                 Some(quantity) => samples.distribution(combinations.number_of(&runs[0]), quantity.name),
-                None => distribution(&Quantity::find(name, &combinations.frame.columns)?, runs),
+                None => distribution(&Quantity::find("--cdf", name, &combinations.frame.columns)?, runs),
             });
         }
         let label = Label::of_quantity(
