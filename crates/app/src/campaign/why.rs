@@ -11,8 +11,8 @@ mod writes;
 
 use std::collections::BTreeSet;
 
-use cartwheel_core::ClientOp;
 use cartwheel_core::version::Value;
+use cartwheel_core::{Answer, ClientOp};
 use cartwheel_core::{ClientError, Key, UnmetCondition};
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::cause::Cause;
@@ -106,14 +106,22 @@ impl<'a> Inquiry<'a> {
         reads
     }
 
+    /// Returns what the visit that made the access at `index` had read from the same key before.
+    fn earlier_answers(&self, index: usize) -> Vec<&'a Answer> {
+        answers_like(&self.accesses[index], &self.accesses[..index])
+    }
+
     fn has_passed(&self, outcome: &Outcome) -> bool {
         let has_checked = outcome.tallies.get(CHECK).is_some_and(|tally| tally.done > 0);
         outcome.mistake.is_none() && (self.who != CHECK || has_checked)
     }
 
     fn passes(&self, variation: Variation) -> bool {
-        (self.repeat)(&self.failed.expanded, Story::default(), variation)
-            .is_some_and(|outcome| self.has_passed(&outcome))
+        self.passes_in(&self.failed.expanded, variation)
+    }
+
+    fn passes_in(&self, scenario: &Scenario, variation: Variation) -> bool {
+        (self.repeat)(scenario, Story::default(), variation).is_some_and(|outcome| self.has_passed(&outcome))
     }
 
     fn findings(&self) -> Vec<Finding> {
@@ -233,8 +241,7 @@ impl<'a> Inquiry<'a> {
         let latest = self.failed.story.pauses.rchunks(4).next()?.join(", and ");
         let mut scenario = self.failed.expanded.clone();
         scenario.app_visit.iter_mut().for_each(|visit| visit.pause = None);
-        let outcome = (self.repeat)(&scenario, Story::default(), Variation::None)?;
-        self.has_passed(&outcome)
+        self.passes_in(&scenario, Variation::None)
             .then(|| format!("{latest}, as for a garbage collection. Without pauses, the run passes"))
     }
 
@@ -243,8 +250,7 @@ impl<'a> Inquiry<'a> {
         let latest = clocks.rchunks(4).next()?.join(", and ");
         let mut scenario = self.failed.expanded.clone();
         scenario.further.clock = FurtherClockKeys::default();
-        let outcome = (self.repeat)(&scenario, Story::default(), Variation::None)?;
-        self.has_passed(&outcome)
+        self.passes_in(&scenario, Variation::None)
             .then(|| format!("Clients have wrong clocks: {latest}. With correct clocks, the run passes"))
     }
 
@@ -293,11 +299,7 @@ impl<'a> Inquiry<'a> {
     fn other_result(&self, index: usize, serial: &Outcome) -> Option<Vec<String>> {
         let read = &self.accesses[index];
         let answer = read.answer()?;
-        let is_same_read =
-            |other: &&Access| other.is_read() && other.who == read.who && other.key == read.key;
-        let earlier = self.accesses[..index].iter().filter(is_same_read).filter_map(Access::answer).count();
-        let other =
-            serial.story.accesses.iter().filter(is_same_read).filter_map(Access::answer).nth(earlier)?;
+        let other = *answers_like(read, &serial.story.accesses).get(self.earlier_answers(index).len())?;
         if !self.passes_with(index, other.siblings.clone()) {
             return None;
         }
@@ -327,4 +329,11 @@ impl<'a> Inquiry<'a> {
         ));
         Some(sentences)
     }
+}
+
+/// Returns the answers to the reads in `all` that have the visit and the key of `access`.
+fn answers_like<'a>(access: &Access, all: &'a [Access]) -> Vec<&'a Answer> {
+    let reads =
+        all.iter().filter(|other| other.is_read() && other.who == access.who && other.key == access.key);
+    reads.filter_map(Access::answer).collect()
 }

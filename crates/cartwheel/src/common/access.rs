@@ -90,8 +90,7 @@ impl Args {
         if let [only] = &nodes[..] {
             return Ok(only.clone());
         }
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
+        let runtime = super::client::runtime()?;
         let chosen = runtime.block_on(choose(&nodes)).clone();
         // Do not wait for a DNS lookup that has timed out.
         runtime.shutdown_background();

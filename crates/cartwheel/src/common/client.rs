@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_http::{Connection, Error};
+use cartwheel_node::data::PropsLine;
 use cartwheel_node::data::UserBytes;
 use cartwheel_node::{AdminAnswer, AdminError, CallerTls, ClusterReport, Stream};
 use cartwheel_riak::ErrorCode;
@@ -18,6 +19,7 @@ use http::{Method, Request, Response};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
 use super::lookup;
@@ -72,10 +74,12 @@ impl From<NoResponse> for String {
 
 /// Runs `command` to completion, and prints a one-line reason if it fails.
 pub fn run_command(command: impl Future<Output = Result<ExitCode, String>>) -> ExitCode {
-    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime.block_on(command).unwrap_or_else(|why| report_failure(&why)),
-        Err(error) => report_failure(&format!("cannot start: {error}")),
-    }
+    runtime().and_then(|runtime| runtime.block_on(command)).unwrap_or_else(|why| report_failure(&why))
+}
+
+/// Returns a runtime that runs on the calling thread.
+pub fn runtime() -> Result<Runtime, String> {
+    Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start: {error}"))
 }
 
 /// Returns the first of `nodes` that is ready, or else the first that responds, or else the last, whose error
@@ -85,7 +89,7 @@ pub async fn choose(nodes: &[Client]) -> &Client {
     let mut failures = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
         let probe = Client { response_timeout: CONNECT_TIMEOUT, credentials: None, ..node.clone() };
-        match probe.send_with(Method::GET, "/ready", &[], Bytes::new()).await {
+        match probe.send_empty(Method::GET, "/ready").await {
             Ok(response) if response.status().is_success() => {
                 chosen = Some(index);
                 break;
@@ -171,6 +175,15 @@ impl Client {
 
     pub async fn cluster(&self) -> Result<ClusterReport, String> {
         self.get("/cartwheel/cluster").await
+    }
+
+    pub async fn props(&self) -> Result<Vec<PropsLine>, String> {
+        self.get("/cartwheel/props").await
+    }
+
+    /// Sends a request without headers or a body.
+    pub async fn send_empty(&self, method: Method, path: &str) -> Result<Response<Bytes>, NoResponse> {
+        self.send_with(method, path, &[], Bytes::new()).await
     }
 
     pub async fn plan(&self) -> Result<AdminAnswer, String> {

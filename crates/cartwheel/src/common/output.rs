@@ -71,6 +71,10 @@ pub fn to_json(report: &impl Serialize) -> String {
     serde_json::to_string_pretty(report).expect("reports serialize to JSON")
 }
 
+pub fn success_if(has_succeeded: bool) -> ExitCode {
+    if has_succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
 pub fn report_bad_input(message: &impl Display) -> ExitCode {
     print_progress(&format_args!("cartwheel: {message}"));
     ExitCode::from(BAD_INPUT)
@@ -103,6 +107,10 @@ pub fn quoted(word: impl AsRef<OsStr>) -> String {
 
 pub fn print_progress(message: &impl Display) {
     let _ignored = writeln!(io::stderr().lock(), "{}", as_text(message));
+}
+
+pub fn warn(message: &impl Display) {
+    print_progress(&format_args!("cartwheel: warning: {message}"));
 }
 
 pub fn progress_bar(length: Option<u64>, template: &str) -> ProgressBar {

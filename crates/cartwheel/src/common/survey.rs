@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cartwheel_node::{ClusterReport, Report};
+use cartwheel_node::{ClusterReport, MemberReport, Report};
 use serde::Serialize;
 
 use super::client::Client;
@@ -40,25 +40,10 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
     for (index, member) in present.enumerate() {
         let http = if client.uses_tls { member.https.clone() } else { member.http.clone() };
         let name = member.name.clone();
-        let other_node = http.as_deref().map(|http| client.other_node(http));
+        let other_node = http.as_deref().and_then(|http| client.other_node(http).ok());
         let own_cluster = (cluster.cluster.clone(), cluster.identity.clone());
         requests.spawn(async move {
-            let report = match other_node {
-                Some(Ok(mut client)) => {
-                    client.response_timeout = STATUS_TIMEOUT;
-                    status_within(&client, own_cluster).await
-                }
-                _ => Err("it has not announced a usable HTTP address".to_owned()),
-            };
-            // The address may point to the wrong node. For example, 127.0.0.1 is a different node on every
-            // machine.
-            let report = report.and_then(|report| {
-                if report.about.node == name {
-                    Ok(report)
-                } else {
-                    Err(format!("its address points to {}", report.about.node))
-                }
-            });
+            let report = status_of(other_node, &name, own_cluster).await;
             let silent = report.as_ref().err().cloned();
             (index, NodeSurvey { name, http, silent, report: report.ok() })
         });
@@ -70,12 +55,23 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
 
 /// Fetches the node's status. Rejects a node from another cluster, which may have the same address and name
 /// as a member.
-async fn status_within(node: &Client, (name, identity): (String, Option<String>)) -> Result<Report, String> {
+async fn status_of(
+    node: Option<Client>,
+    member: &str,
+    (name, identity): (String, Option<String>),
+) -> Result<Report, String> {
+    let mut node = node.ok_or("it has not announced a usable HTTP address")?;
+    node.response_timeout = STATUS_TIMEOUT;
     let theirs = node.cluster().await?;
     if theirs.cluster != name || identity.zip(theirs.identity).is_some_and(|(ours, theirs)| ours != theirs) {
         return Err(format!("its address points to another cluster, named {}", theirs.cluster));
     }
-    node.get("/cartwheel/status").await
+    let report: Report = node.get("/cartwheel/status").await?;
+    // The address may point to the wrong node. For example, 127.0.0.1 is a different node on every machine.
+    if report.about.node != member {
+        return Err(format!("its address points to {}", report.about.node));
+    }
+    Ok(report)
 }
 
 /// Returns the nodes that may hold data.
@@ -87,4 +83,9 @@ pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>, String> {
         cluster.members.iter().any(|member| member.name == node.name && member.status != "joining")
     });
     Ok(nodes)
+}
+
+/// Returns the members that have joined and have not yet left.
+pub fn active_members(cluster: &ClusterReport) -> impl Iterator<Item = &MemberReport> {
+    cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()))
 }

@@ -10,11 +10,13 @@ use indicatif::{HumanBytes, ProgressBar};
 use serde_json::json;
 
 use super::doubts;
-use super::names::{Bucket, NameArgs, Presence, find, listed, name, warn};
+use super::names::{Bucket, NameArgs, Presence, find, listed, name};
 use super::object::bucket_path;
 use super::pages::Pages;
 use crate::common::client::Client;
-use crate::common::output::{counted, print_progress, print_success, report_bad_input, spinner, to_json};
+use crate::common::output::{
+    counted, print_progress, print_success, report_bad_input, spinner, to_json, warn,
+};
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -183,7 +185,7 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
 
 async fn mention_other_types(client: &Client) {
     // A user who may list buckets is not always allowed to see the types.
-    let props: Vec<PropsLine> = client.get("/cartwheel/props").await.unwrap_or_default();
+    let props = client.props().await.unwrap_or_default();
     let active = props.iter().filter(|line| line.active == Some(true));
     let types: Vec<_> = active.map(|line| line.bucket_type.to_string()).collect();
     if !types.is_empty() {
@@ -203,7 +205,7 @@ async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize, String> 
         _ => format!("{why}; at least {keys} were deleted, run the command again to delete the rest"),
     })?;
     let path = bucket_path(&target.bucket_type, &target.name) + "/props";
-    let why = match client.send_with(Method::DELETE, &path, &[], Bytes::new()).await {
+    let why = match client.send_empty(Method::DELETE, &path).await {
         Ok(response) if response.status().is_success() => return Ok(size),
         Ok(response) => client.failure_of_riak(&response),
         Err(why) => why.into(),

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::common::client::Client;
-use crate::common::output::{counted, print_progress, spinner};
+use crate::common::output::{counted, print_progress, spinner, warn};
 use crate::common::survey::{NodeSurvey, members};
 
 /// How long a listing waits for hints to be delivered to running members.
@@ -44,8 +44,6 @@ pub async fn doubts_about_listings(client: &Client) -> Vec<String> {
 pub fn warn_of_missed_keys(doubts: &[String]) {
     if !doubts.is_empty() {
         let doubts = doubts.join("; ");
-        print_progress(&format!(
-            "cartwheel: warning: keys that a replica has missed may be omitted: {doubts}"
-        ));
+        warn(&format!("keys that a replica has missed may be omitted: {doubts}"));
     }
 }

@@ -139,7 +139,7 @@ impl Export {
             Some(name) => Scope::from(names.find_bucket(client, name).await),
             None => Scope { bucket_type: names.find_type(client).await, bucket: None },
         };
-        let props = client.get("/cartwheel/props").await?;
+        let props = client.props().await?;
         let warnings = doubts::doubts_about_listings(client).await;
         self.begin(&client.cluster().await?.cluster, &scope, props)?;
         for bucket in pages::buckets(client, &scope).await? {

@@ -80,8 +80,8 @@ pub async fn read_data_type(
     target: &Target,
     query: &str,
 ) -> Result<Option<(Value, Option<u8>)>, String> {
-    let path = target.path(if target.is_typed() { "datatypes" } else { "counters" }) + query;
-    let response = client.send_with(Method::GET, &path, &[], Bytes::new()).await?;
+    let path = target.data_type_path() + query;
+    let response = client.send_empty(Method::GET, &path).await?;
     match serde_json::from_slice::<Value>(response.body()) {
         Ok(mut read) if response.status() == 200 && target.is_typed() => {
             Ok(Some((read["value"].take(), homes(&response))))

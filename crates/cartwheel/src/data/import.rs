@@ -20,13 +20,13 @@ use serde::de::DeserializeOwned;
 use self::summary::{ListedKey, Replacing, Summary};
 use super::export_file::{self, Line};
 use super::input::Input;
-use super::names::{Bucket, NameArgs, bucket_name, name, warn};
+use super::names::{Bucket, NameArgs, bucket_name, name};
 use super::pages::{self, Pages};
 use super::plain::{self, Columns, Format};
 use crate::common::client::Client;
 use crate::common::duration::{date, moment_us};
 use crate::common::output::{
-    BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, spinner, to_json,
+    BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, spinner, to_json, warn,
 };
 
 /// A batch is sent as soon as it reaches this size.
@@ -103,7 +103,7 @@ impl File {
             }
             Format::Export => Ok(Self::Export(Box::new(export_file::Reader::new(input)))),
             format => {
-                let props: Vec<PropsLine> = client.get("/cartwheel/props").await?;
+                let props = client.props().await?;
                 let bucket = args.bucket.as_ref().map(|name| args.names.bucket_among_types(name, &props));
                 let reader = plain::Reader::new(input, format, args.columns.clone(), bucket, props);
                 Ok(Self::Plain(Box::new(reader.map_err(Stop::BadInput)?)))
@@ -144,18 +144,13 @@ struct Import<'a> {
 
 pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode, String> {
     let mut summary = Summary::default();
-    let status = match import(client, args, input, json, &mut summary).await {
-        Ok(()) => u8::from(summary.replacing.as_ref().is_some_and(|replacing| replacing.failed > 0)),
-        Err(Stop::BadInput(why)) => {
-            summary.error = Some(why);
-            BAD_INPUT
-        }
-        Err(Stop::Failed(why)) => {
-            summary.error = Some(why);
-            1
-        }
+    let (status, error) = match import(client, args, input, json, &mut summary).await {
+        Ok(()) => (u8::from(summary.replacing.as_ref().is_some_and(|replacing| replacing.failed > 0)), None),
+        Err(Stop::BadInput(why)) => (BAD_INPUT, Some(why.to_string())),
+        Err(Stop::Failed(why)) => (1, Some(why.to_string())),
     };
-    summary.warnings.iter().for_each(|warning| warn(warning));
+    summary.error = error;
+    summary.warnings.iter().for_each(warn);
     if json {
         print_line(&to_json(&summary));
     } else if summary.error.is_none() || summary.keys() + summary.props_set > 0 {
@@ -225,7 +220,7 @@ impl Import<'_> {
             if !self.args.dry_run {
                 let known = match &mut known {
                     Some(known) => known,
-                    None => known.insert(self.client.get::<Vec<PropsLine>>("/cartwheel/props").await?),
+                    None => known.insert(self.client.props().await?),
                 };
                 self.merge_props(line, known).await?;
             }

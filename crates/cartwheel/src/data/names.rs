@@ -14,7 +14,7 @@ use http::Method;
 use serde_json::json;
 
 use crate::common::client::Client;
-use crate::common::output::{as_text, print_progress};
+use crate::common::output::{as_text, print_progress, warn};
 
 #[derive(Clone, clap::Args)]
 pub struct NameArgs {
@@ -138,10 +138,6 @@ pub async fn listed(client: &Client, what: &str, request: &PageRequest) -> Resul
         _ if client.decode::<Page<Vec<UserBytes>>>(&response)?.found.is_empty() => Presence::Absent,
         _ => Presence::Present,
     })
-}
-
-pub fn warn(text: &str) {
-    print_progress(&format!("cartwheel: warning: {text}"));
 }
 
 impl Bucket {

@@ -8,8 +8,9 @@ use http::{HeaderMap, Method, Response};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde_json::{Value, json};
 
-use super::names::{Bucket, NameArgs, Presence, find, name, warn};
+use super::names::{Bucket, NameArgs, Presence, find, name};
 use crate::common::client::Client;
+use crate::common::output::warn;
 
 /// The exit status if a key has no value.
 pub const NOT_FOUND: u8 = 3;
@@ -18,12 +19,12 @@ pub const NOT_FOUND: u8 = 3;
 pub struct KeyArgs {
     /// Bucket name, as BUCKET or TYPE/BUCKET.
     #[arg(value_parser = name())]
-    bucket: UserBytes,
+    pub bucket: UserBytes,
     /// Key name.
     #[arg(value_name = "KEY", value_parser = name())]
-    name: UserBytes,
+    pub name: UserBytes,
     #[command(flatten)]
-    names: NameArgs,
+    pub names: NameArgs,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -134,6 +135,10 @@ impl Target {
     /// Returns the key's URL path. `kind` is `keys`, `datatypes` or `counters`.
     pub fn path(&self, kind: &str) -> String {
         format!("{}/{kind}/{}", self.bucket_path(), percent_encode(&self.name.0, NON_ALPHANUMERIC))
+    }
+
+    pub fn data_type_path(&self) -> String {
+        self.path(if self.is_typed() { "datatypes" } else { "counters" })
     }
 
     /// Adds the type, bucket and key to `fields`.

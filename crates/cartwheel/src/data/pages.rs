@@ -60,7 +60,7 @@ pub async fn buckets(client: &Client, scope: &Scope) -> Result<Vec<Bucket>, Stri
     }
     let mut types = vec![scope.bucket_type.clone().unwrap_or_else(UserBytes::default_type)];
     if scope.bucket_type.is_none() {
-        let props: Vec<PropsLine> = client.get("/cartwheel/props").await?;
+        let props = client.props().await?;
         types.extend(props.into_iter().filter(|line| line.active == Some(true)).map(|line| line.bucket_type));
     }
     let mut buckets = Vec::new();

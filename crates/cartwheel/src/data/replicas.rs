@@ -7,21 +7,16 @@ use cartwheel_node::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
 use super::names::name;
-use crate::common::output::{CommandResult, print_line, to_json};
+use super::object::KeyArgs;
+use crate::common::output::{CommandResult, print_line, success_if, to_json};
 use crate::common::table::Table;
 use crate::common::{access, client};
 use crate::data::names::NameArgs;
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// Bucket name, as BUCKET or TYPE/BUCKET.
-    #[arg(value_parser = name())]
-    bucket: UserBytes,
-    /// Key name.
-    #[arg(value_name = "KEY", value_parser = name())]
-    name: UserBytes,
     #[command(flatten)]
-    names: NameArgs,
+    target: KeyArgs,
     /// Print the result as JSON.
     #[arg(long)]
     json: bool,
@@ -32,9 +27,9 @@ pub struct Args {
 pub fn run(args: &Args) -> CommandResult {
     let node = args.access.client()?;
     Ok(client::run_command(async {
-        let report = find(&node, args).await?;
+        let report = find(&node, &args.target).await?;
         print_line(&if args.json { to_json(&report) } else { text(&report) });
-        Ok(if report.homes_agree { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        Ok(success_if(report.homes_agree))
     }))
 }
 
@@ -42,7 +37,7 @@ pub fn run(args: &Args) -> CommandResult {
 /// trigger read repair.
 async fn find(
     node: &client::Client,
-    Args { bucket, name, names, .. }: &Args,
+    KeyArgs { bucket, name, names }: &KeyArgs,
 ) -> Result<ObjectReport, String> {
     let mut first = None;
     for bucket in names.buckets(bucket) {

@@ -131,16 +131,14 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
         replaced = Some(found.versions.len());
     }
     if let Some(kind) = datatype {
-        let path = target.path(if target.is_typed() { "datatypes" } else { "counters" });
+        let path = target.data_type_path();
         return Err(format!(
             "{target} is a {kind} and cannot hold a plain value; POST an update to {client}{path}"
         ));
     }
-    let named =
-        |prefix: &str, (name, value): &(String, String)| (format!("x-riak-{prefix}-{name}"), value.clone());
-    let indexes = args.index.iter().map(|pair| named("index", pair));
-    let custom: Vec<(String, String)> =
-        indexes.chain(args.meta.iter().map(|pair| named("meta", pair))).collect();
+    let indexes = args.index.iter().map(|(name, term)| (format!("x-riak-index-{name}"), term));
+    let meta = args.meta.iter().map(|(name, value)| (format!("x-riak-meta-{name}"), value));
+    let custom: Vec<_> = indexes.chain(meta).collect();
     let default_type = if args.file.is_some() { "application/octet-stream" } else { "text/plain" };
     let mut headers = vec![("content-type", args.content_type.as_deref().unwrap_or(default_type))];
     headers.extend(vclock.as_deref().map(|vclock| ("x-riak-vclock", vclock)));
@@ -167,8 +165,7 @@ async fn datatype_of_bucket(client: &Client, target: &Target) -> Result<Option<S
     if !target.is_typed() {
         return Ok(None);
     }
-    let response =
-        client.send_with(Method::GET, &(target.bucket_path() + "/props"), &[], Bytes::new()).await?;
+    let response = client.send_empty(Method::GET, &(target.bucket_path() + "/props")).await?;
     let shown: Value = serde_json::from_slice(response.body()).unwrap_or_default();
     Ok(shown["props"]["datatype"].as_str().map(str::to_owned))
 }

@@ -7,8 +7,8 @@ use cartwheel_core::Key;
 use cartwheel_node::{Novelty, Settings};
 
 use super::serve::environment;
-use crate::common::output::{CommandResult, counted, print_line, print_success, progress_bar, spinner};
-use crate::data::names::{Bucket, NameArgs, warn};
+use crate::common::output::{CommandResult, counted, print_line, print_success, progress_bar, spinner, warn};
+use crate::data::names::{Bucket, NameArgs};
 
 #[derive(clap::Args)]
 pub struct Args {

@@ -23,28 +23,18 @@ use self::key_state::RecordedKey;
 use self::recordings::{Recordings, ReplayedBoot, SHOWN_NS_DEFAULT};
 use self::situation::Situation;
 pub use self::time_arg::TimeArg;
-use super::record::{Trace, write_private_file};
-use crate::common::output::{print_line, print_progress, to_json};
+use super::record::Trace;
+use crate::common::files::{Readers, fill};
+use crate::common::output::{print_line, print_progress, success_if, to_json};
 
-/// The options of `cartwheel replay` that apply to recordings.
-pub struct Query<'a> {
-    pub flight: &'a [PathBuf],
-    pub until: Option<TimeArg>,
-    pub since: Option<TimeArg>,
-    pub key: Option<&'a str>,
-    pub node: Option<&'a str>,
-    pub json: bool,
-    pub report: Option<&'a Path>,
-}
-
-pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, String> {
-    let found = find(query.flight).map_err(|error| error.to_string())?;
+pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<ExitCode, String> {
+    let found = find(&query.flight).map_err(|error| error.to_string())?;
     found.unreadable.iter().for_each(|line| print_progress(&format!("note          {line}")));
     if found.boots.is_empty() {
         return Err("--flight: none of the recordings can be read; see the notes above".into());
     }
     let mut recordings = Recordings::new(found);
-    let keys = query.key.map(possible_keys).transpose()?.unwrap_or_default();
+    let keys = query.key.as_deref().map(possible_keys).transpose()?.unwrap_or_default();
     let until = query.until.map(|when| when.to_offset_ns(recordings.base_us)).transpose()?;
     let since = query.since.map(|when| when.to_offset_ns(recordings.base_us)).transpose()?;
     // A later time would show nodes as down that were still running when their recordings ended.
@@ -61,7 +51,7 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
     let mut recorded_keys: BTreeMap<NodeId, Vec<RecordedKey>> = BTreeMap::new();
     // Each node's state after its last boot, if that boot could be re-executed.
     let mut cores: BTreeMap<NodeId, Node> = BTreeMap::new();
-    let mut history = History::new(&keys, query.node, since.unwrap_or(0));
+    let mut history = History::new(&keys, query.node.as_deref(), since.unwrap_or(0));
     let mut all = Vec::new();
     for boot in &recordings.boots {
         let stop = until.map(|until| boot.to_boot_clock(until));
@@ -81,7 +71,8 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
     let at_ns = until.unwrap_or_else(|| all.iter().map(|replayed| replayed.ends_ns).max().unwrap_or(0));
     let key = key_state::choose(&keys, &recorded_keys);
     let history = history.lists(|line| recordings.with_node_names(line));
-    let situation = Situation::new(&recordings, &all, &cores, key.as_ref(), at_ns, query.node, &history)?;
+    let situation =
+        Situation::new(&recordings, &all, &cores, key.as_ref(), at_ns, query.node.as_deref(), &history)?;
     if query.json {
         print_line(&recordings.with_node_names(&to_json(&situation)));
     } else {
@@ -93,15 +84,15 @@ pub fn replay(query: &Query<'_>, trace: Option<Trace<'_>>) -> Result<ExitCode, S
     if let Some(mut merger) = merger {
         merger.add_names(&recordings.names);
         let merged = merger.finish();
-        if let Some(path) = query.report {
+        if let Some(path) = &query.report {
             let head = page::head(&recordings, &all, &merged, history, since, until);
-            write_private_file(path, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
+            fill(path, Readers::Owner, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
             let steps = merged.recording.steps();
             print_progress(&format!("report        {steps} events in {}", path.display()));
         }
-        trace.map_or(Ok(()), |trace| trace.write_private(&merged.recording))?;
+        trace.map_or(Ok(()), |trace| trace.write(&merged.recording, Readers::Owner))?;
     }
-    Ok(ExitCode::from(u8::from(all.iter().any(ReplayedBoot::differs))))
+    Ok(success_if(!all.iter().any(ReplayedBoot::differs)))
 }
 
 /// Returns the keys that the argument could refer to. `carts/cart-1` is a bucket and a key, optionally

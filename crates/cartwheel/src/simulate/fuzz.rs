@@ -29,7 +29,7 @@ use super::why::WhyArgs;
 use super::{rerun, scenario, watch};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
-use crate::common::output::{CommandResult, print_line, print_progress, shell_path};
+use crate::common::output::{CommandResult, print_line, print_progress, shell_path, success_if};
 
 #[derive(clap::Args)]
 #[command(
@@ -159,7 +159,7 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(reason) = findings.nothing_checked().filter(|_| args.prints_data()) {
         print_progress(&reason);
     }
-    Ok(ExitCode::from(u8::from(!campaign.failures.is_empty() || campaign.has_checked_nothing())))
+    Ok(success_if(campaign.failures.is_empty() && !campaign.has_checked_nothing()))
 }
 
 impl Args {

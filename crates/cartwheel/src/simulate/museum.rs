@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::arguments::{flaws, threads};
 use super::{scenario, timeline};
 use crate::common::build::warn_if_slow;
-use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, to_json};
+use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, success_if, to_json};
 
 #[derive(clap::Args)]
 #[command(
@@ -98,7 +98,7 @@ pub fn run(args: &Args) -> CommandResult {
     } else {
         print_median(&rows);
     }
-    Ok(ExitCode::from(u8::from(!rows.iter().all(|row| row.is_as_expected))))
+    Ok(success_if(rows.iter().all(|row| row.is_as_expected)))
 }
 
 type TimedResult = (PlantedBugResult, Duration);

@@ -1,12 +1,13 @@
 //! The columns of the `--operations` table, which has one row per operation.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cartwheel_sim::OperationRow;
 use cartwheel_sim::internal::Scenario;
 
 use super::data_file::TableFile;
 use super::data_file::frame::{Cell, Column, Kind, count};
+use crate::common::output::print_progress;
 
 type Field = (&'static str, Kind, fn(&OperationRow<'_>) -> Cell);
 
@@ -35,20 +36,37 @@ const FIELDS: [Field; 18] = [
     ("behind_own_reads", Kind::Int, |row| row.staleness.map(|staleness| staleness.own_reads).into()),
 ];
 
-pub fn create(path: &Path, scenario: &Scenario, seed: u64) -> Result<TableFile, String> {
-    let columns: Vec<Column> = FIELDS.iter().map(|(name, kind, _)| Column::new(*name, *kind)).collect();
-    let metadata = [
-        ("version", cartwheel_sim::BUILD.to_owned()),
-        ("seed", seed.to_string()),
-        ("scenario", scenario.to_file()),
-    ];
-    TableFile::create(
-        path,
-        &columns,
-        &metadata.map(|(name, value)| (format!("cartwheel.{name}"), value)).to_vec(),
-    )
+/// The table of a run in progress. A run cannot be stopped, so a write error is kept until its end.
+pub struct OperationsFile {
+    path: PathBuf,
+    table: Result<TableFile, String>,
 }
 
-pub fn cells(row: &OperationRow<'_>) -> Vec<Cell> {
-    FIELDS.iter().map(|(.., cell)| cell(row)).collect()
+impl OperationsFile {
+    pub fn create(path: &Path, scenario: &Scenario, seed: u64) -> Result<Self, String> {
+        let columns = FIELDS.map(|(name, kind, _)| Column::new(name, kind));
+        let metadata = vec![
+            ("cartwheel.version".into(), cartwheel_sim::BUILD.to_owned()),
+            ("cartwheel.seed".into(), seed.to_string()),
+            ("cartwheel.scenario".into(), scenario.to_file()),
+        ];
+        let table = TableFile::create(path, &columns, &metadata)?;
+        Ok(Self { path: path.to_owned(), table: Ok(table) })
+    }
+
+    pub fn push(&mut self, row: &OperationRow<'_>) {
+        if let Ok(table) = &mut self.table
+            && let Err(error) = table.push(FIELDS.iter().map(|(.., cell)| cell(row)).collect())
+        {
+            self.table = Err(error);
+        }
+    }
+
+    pub fn finish(self) -> Result<(), String> {
+        let table = self.table?;
+        let rows = table.rows;
+        table.finish(true)?;
+        print_progress(&format!("operations    {rows} rows in {}", self.path.display()));
+        Ok(())
+    }
 }

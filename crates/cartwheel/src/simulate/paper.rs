@@ -15,7 +15,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use super::arguments;
 use crate::common::build::warn_if_slow;
 use crate::common::files;
-use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, to_json};
+use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, success_if, to_json};
 use crate::common::table::Table;
 
 /// How often progress is printed when there is no terminal.
@@ -148,7 +148,7 @@ pub fn run(args: &Args) -> CommandResult {
     {
         files::write_plot(&plot_file(path, comparison.name), &comparison.figure)?;
     }
-    Ok(ExitCode::from(u8::from(!comparisons.iter().all(Comparison::is_explained))))
+    Ok(success_if(comparisons.iter().all(Comparison::is_explained)))
 }
 
 impl Paper {

@@ -13,10 +13,11 @@ use cartwheel_sim::scenario::Span;
 
 use self::comparison::Comparison;
 use super::data_file::TableFile;
+use super::operations::OperationsFile;
 use super::{history, operations};
 use crate::common::build::warn_if_slow;
 use crate::common::files::{name_of_run, protect_scenario};
-use crate::common::output::{CommandResult, print_progress, print_report};
+use crate::common::output::{CommandResult, print_progress, print_report, success_if};
 
 #[derive(clap::Args)]
 #[command(after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run.")]
@@ -72,11 +73,12 @@ pub struct Args {
 pub fn run(args: &Args) -> CommandResult {
     let paths = [&args.scenarios[..], &args.scenario].concat();
     let times = args.seeds.as_ref().map_or(args.times, |seeds| seeds.end - seeds.start);
-    if args.operations.is_some() && (times > 1 || paths.len() > 1) {
-        return Err("--operations requires a single run; specify one scenario, without --times".into());
-    }
-    if args.history.is_some() && (times > 1 || paths.len() > 1) {
-        return Err("--history requires a single run; specify one scenario, without --times".into());
+    for (option, path) in [("--operations", &args.operations), ("--history", &args.history)] {
+        if path.is_some() && (times > 1 || paths.len() > 1) {
+            return Err(
+                format!("{option} requires a single run; specify one scenario, without --times").into()
+            );
+        }
     }
     protect_scenario(&paths[0], args.operations.iter().chain(&args.history))?;
     args.history.iter().try_for_each(|path| history::check(path))?;
@@ -96,7 +98,7 @@ pub fn run(args: &Args) -> CommandResult {
             all_green &= play_once(args, scenario, seed, network)?;
         }
     }
-    Ok(ExitCode::from(u8::from(!all_green)))
+    Ok(success_if(all_green))
 }
 
 fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) -> Scenario {
@@ -110,8 +112,8 @@ fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) 
 fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool, String> {
     check(scenario).map_err(|error| format!("{}: {error}", scenario.name))?;
     let table =
-        args.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;
-    let rows = Arc::new(Rows(Mutex::new(Ok(table))));
+        args.operations.as_deref().map(|path| OperationsFile::create(path, scenario, seed)).transpose()?;
+    let table = Arc::new(Mutex::new(table));
     let mut temporary = None;
     let dir = match &args.dir {
         Some(dir)
@@ -137,9 +139,13 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         keeps_transcript: args.history.is_some(),
     };
     print_progress(&format!("{}, seed {seed}: nodes are in {}", scenario.name, dir.display()));
-    let writer = Arc::clone(&rows);
-    let played =
-        play(scenario, seed, &options, &|what| print_progress(&what), Arc::new(move |row| writer.push(row)));
+    let writer = Arc::clone(&table);
+    let on_operation = move |row: &OperationRow<'_>| {
+        if let Some(table) = &mut *writer.lock().unwrap_or_else(PoisonError::into_inner) {
+            table.push(row);
+        }
+    };
+    let played = play(scenario, seed, &options, &|what| print_progress(&what), Arc::new(on_operation));
     let green = played.as_ref().is_ok_and(Report::is_green);
     let has_begun = !matches!(played, Err(PlayError::Unplayable { .. } | PlayError::Machine { .. }));
     if !green
@@ -159,31 +165,9 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     } else {
         super::rows::print_rows(report.to_string().lines().map(str::to_owned));
     }
-    if let Some((table, path)) = rows.take()?.zip(args.operations.as_ref()) {
-        let count = table.rows;
-        table.finish(true)?;
-        print_progress(&format!("operations    {count} rows in {}", path.display()));
-    }
+    table.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), OperationsFile::finish)?;
     if let Some((path, transcript)) = args.history.as_ref().zip(transcript) {
         history::write(path, &transcript)?;
     }
     Ok(green)
-}
-
-/// The `--operations` table, if any. After a write error it holds that error instead, and the run continues.
-struct Rows(Mutex<Result<Option<TableFile>, String>>);
-
-impl Rows {
-    fn push(&self, row: &OperationRow<'_>) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Ok(Some(table)) = &mut *state
-            && let Err(error) = table.push(operations::cells(row))
-        {
-            *state = Err(error);
-        }
-    }
-
-    fn take(&self) -> Result<Option<TableFile>, String> {
-        std::mem::replace(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner), Ok(None))
-    }
 }

@@ -40,13 +40,10 @@ impl TraceArgs {
 }
 
 impl<'a> Trace<'a> {
-    pub fn write(&self, recording: &Recording) -> Result<(), String> {
-        self.begin(NewFile::create(self.path, Readers::Anyone))?.write_whole(recording)
-    }
-
-    /// Writes a trace of real nodes. It contains user data, so only the owner can read it.
-    pub fn write_private(&self, recording: &Recording) -> Result<(), String> {
-        self.begin(NewFile::create(self.path, Readers::Owner))?.write_whole(recording)
+    pub fn write(self, recording: &Recording, readers: Readers) -> Result<(), String> {
+        let mut file = self.begin(NewFile::create(self.path, readers))?;
+        file.write(recording)?;
+        file.finish()
     }
 
     /// Creates the file in place, so that it can be read during the run and after an interruption.
@@ -72,11 +69,6 @@ impl TraceFile<'_> {
         self.writer.write(part, &mut self.file.out).map_err(|error| cannot_write(self.trace.path, &error))
     }
 
-    fn write_whole(mut self, recording: &Recording) -> Result<(), String> {
-        self.write(recording)?;
-        self.finish()
-    }
-
     pub fn finish(mut self) -> Result<(), String> {
         let Trace { path, format } = self.trace;
         self.writer
@@ -95,14 +87,6 @@ impl TraceFile<'_> {
 
 pub fn write_file(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Result<(), String> {
     fill(path, Readers::Anyone, write)
-}
-
-/// Writes a file that contains user data, readable only by its owner.
-pub fn write_private_file(
-    path: &Path,
-    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> Result<(), String> {
-    fill(path, Readers::Owner, write)
 }
 
 fn formats() -> impl TypedValueParser<Value = Format> {

@@ -11,6 +11,7 @@ use super::flight;
 use super::flight::TimeArg;
 use super::record::TraceArgs;
 use super::settings::{ScenarioPath, Settings};
+use crate::common::files::{Readers, protect_scenario};
 use crate::common::output::{CommandResult, print_report};
 
 #[derive(clap::Args)]
@@ -27,7 +28,7 @@ pub struct Args {
     /// The directories, such as the data directories of several nodes, are searched recursively. Every input
     /// is re-executed and every output is compared with the recording.
     #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["any_scenario", "set", "seed", "flaw"])]
-    flight: Vec<PathBuf>,
+    pub flight: Vec<PathBuf>,
     /// Random seed. Defaults to the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
@@ -42,44 +43,36 @@ pub struct Args {
     /// With --flight, either an offset from the start of the earliest recording or a date such as
     /// 2026-11-28T20:13:01.5Z.
     #[arg(long, value_name = "TIME")]
-    until: Option<TimeArg>,
+    pub until: Option<TimeArg>,
     /// Start time of the report or trace with --flight. Defaults to 30 s before its end.
     #[arg(long, value_name = "TIME", conflicts_with = "any_scenario")]
-    since: Option<TimeArg>,
+    pub since: Option<TimeArg>,
     /// Show the state of this key, such as carts/cart-1. Without --flight, defaults to an overview of all
     /// keys.
     #[arg(long)]
-    key: Option<String>,
+    pub key: Option<String>,
     /// Only show this node, such as n3.
     #[arg(long)]
-    node: Option<String>,
+    pub node: Option<String>,
     /// Print the result as JSON.
     #[arg(long)]
-    json: bool,
+    pub json: bool,
     /// With --flight, write an HTML report with a space-time diagram of all nodes' inputs and outputs.
     ///
     /// For a scenario, use `cartwheel sim run --report`.
     #[arg(long, value_name = "FILE", conflicts_with = "any_scenario")]
-    report: Option<PathBuf>,
+    pub report: Option<PathBuf>,
     #[command(flatten)]
     trace: TraceArgs,
 }
 
 pub fn run(args: &Args) -> CommandResult {
     let trace = args.trace.requested()?;
-    let Some(path) = args.flight.is_empty().then(|| args.scenario.required()).transpose()? else {
-        let query = flight::Query {
-            flight: &args.flight,
-            until: args.until,
-            since: args.since,
-            key: args.key.as_deref(),
-            node: args.node.as_deref(),
-            json: args.json,
-            report: args.report.as_deref(),
-        };
-        return Ok(flight::replay(&query, trace)?);
-    };
-    crate::common::files::protect_scenario(path, &args.trace.trace)?;
+    if !args.flight.is_empty() {
+        return flight::replay(args, trace);
+    }
+    let path = args.scenario.required()?;
+    protect_scenario(path, &args.trace.trace)?;
     let scenario = args.settings.load(path)?;
     refuse_leader(&scenario, "`cartwheel replay`")?;
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
@@ -96,6 +89,6 @@ pub fn run(args: &Args) -> CommandResult {
         .replay(seed, &question)
         .map_err(|error| format!("{}, seed {seed}: {error}", path.display()))?;
     print_report(&situation, args.json);
-    trace.map_or(Ok(()), |trace| trace.write(&recording))?;
+    trace.map_or(Ok(()), |trace| trace.write(&recording, Readers::Anyone))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -14,6 +14,7 @@ use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{OperationRow, Report};
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
+use super::operations::OperationsFile;
 use super::record::{Trace, TraceArgs, write_file};
 use super::rows::{print_command, print_explanation, print_rows};
 use super::settings::{ScenarioPath, Settings};
@@ -21,7 +22,7 @@ use super::why::WhyArgs;
 use super::{history, list, operations, scenario, timeline};
 use crate::common::files;
 use crate::common::output::{
-    CommandResult, print_line, print_progress, print_success, progress_bar, to_json,
+    CommandResult, print_line, print_progress, print_success, progress_bar, success_if, to_json,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -226,7 +227,7 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         write_file(path, |out| page::write_run(&scenario, &report, cause.as_ref(), &recording, out))?;
         print_progress(&format!("report        {}", path.display()));
     }
-    Ok(ExitCode::from(u8::from(!report.expectations_hold)))
+    Ok(success_if(report.expectations_hold))
 }
 
 /// Returns the planted bug that a scenario of the museum, or a shrunk one, is about.
@@ -246,18 +247,13 @@ fn run_and_write(
     output.history.iter().try_for_each(|path| history::check(path))?;
     let trace = output.trace.requested()?;
     let mut table =
-        output.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;
+        output.operations.as_deref().map(|path| OperationsFile::create(path, scenario, seed)).transpose()?;
     let mut trace = trace.map(Trace::create).transpose()?;
     let mut last_part = Recording::default();
     let has_table = table.is_some();
     let has_trace = trace.is_some();
-    let mut table_written = Ok(());
     let mut trace_written = Ok(());
-    let mut on_operation = |row: &OperationRow<'_>| {
-        if let (Some(table), Ok(())) = (&mut table, &table_written) {
-            table_written = table.push(operations::cells(row));
-        }
-    };
+    let mut on_operation = |row: &OperationRow<'_>| table.iter_mut().for_each(|table| table.push(row));
     let mut on_recording = |part: Recording| {
         if let (Some(trace), Ok(())) = (&mut trace, &trace_written) {
             trace_written = trace.write(&part);
@@ -275,13 +271,9 @@ fn run_and_write(
     observers.on_operation = has_table.then_some(&mut on_operation);
     observers.on_recording = (has_trace || output.report.is_some()).then_some(&mut on_recording);
     let report = scenario.run_observed(seed, observers);
-    table_written.and(trace_written).and(history_written)?;
+    trace_written.and(history_written)?;
     trace.map_or(Ok(()), |trace| trace.finish())?;
-    if let Some((table, path)) = table.zip(output.operations.as_ref()) {
-        let rows = table.rows;
-        table.finish(true)?;
-        print_progress(&format!("operations    {rows} rows in {}", path.display()));
-    }
+    table.map_or(Ok(()), OperationsFile::finish)?;
     Ok((report, last_part))
 }
 

@@ -18,9 +18,7 @@ const POINTS_MAX: usize = 60;
 
 /// Writes a plot with one named line per run, ending at the scenario's `duration`.
 pub fn write(path: &Path, scenario: &Scenario, runs: &[(&str, &Report)]) -> Result<(), String> {
-    files::write(path, &figure(&scenario.name, scenario.duration, runs).to_string())?;
-    print_progress(&format!("plot          {}", path.display()));
-    Ok(())
+    files::write_plot(path, &figure(&scenario.name, scenario.duration, runs))
 }
 
 pub fn figure(title: &str, duration: Span, runs: &[(&str, &Report)]) -> Figure {

@@ -134,10 +134,7 @@ impl<'a> Inquiry<'a> {
     /// Returns `None` if the new value only added to the old one. Such a key is intact, even if a check
     /// passes with less data.
     fn explain_replacement(&self, old: &Write<'a>, new: &Write<'a>, finding: &mut Finding) -> Option<()> {
-        let is_own_read =
-            |access: &&Access| access.is_read() && access.who == new.first.who && access.key == *new.key();
-        let reads: Vec<&Answer> =
-            self.accesses[..new.index].iter().filter(is_own_read).filter_map(Access::answer).collect();
+        let reads = self.earlier_answers(new.index);
         let wrote = new.first.in_words();
         match reads[..] {
             [first, .., last] if !old.is_known_to(first) && old.is_known_to(last) => finding.sentences.push(format!(

@@ -73,10 +73,7 @@ impl Inquiry<'_> {
     }
 
     fn update_in_words(&self, write: &Write<'_>) -> String {
-        let is_own_read = |access: &&Access| {
-            access.is_read() && access.who == write.first.who && access.key == *write.key()
-        };
-        let read = self.accesses[..write.index].iter().rev().filter(is_own_read).find_map(Access::answer);
+        let read = self.earlier_answers(write.index).pop();
         let after =
             read.map(|answer| format!(", after reading {}", answer_in_words(answer))).unwrap_or_default();
         let result = if write.acknowledgement().is_some() { "" } else { ", and got an error" };

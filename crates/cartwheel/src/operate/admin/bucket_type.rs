@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use super::erlang::term;
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_progress, print_refusal, print_success};
+use crate::common::output::{print_line, print_progress, print_refusal, print_success, warn};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -85,7 +85,7 @@ fn warn_of_ignored(props: &Map<String, Value>) {
     // The node has already checked `n_val` against the cluster's N.
     let props = cartwheel_riak::props::read(props, u8::MAX).unwrap_or_default();
     if let Some(warning) = describe_ignored_props(&props) {
-        print_progress(&format!("cartwheel: warning: {warning}"));
+        warn(&warning);
     }
 }
 

@@ -9,6 +9,7 @@ use super::arguments;
 use super::grid::Grid;
 use crate::common::client::Client;
 use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input};
+use crate::common::survey::active_members;
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -119,10 +120,10 @@ async fn enable(client: &Client) -> Result<ExitCode, String> {
     // Fetch the report first, because the node may reject this request once security is enabled.
     let report: SecurityReport = client.get("/cartwheel/security").await?;
     let cluster = client.cluster().await?;
-    let members =
-        cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
-    let without_https: Vec<&str> =
-        members.filter(|member| member.https.is_none()).map(|member| member.name.as_str()).collect();
+    let without_https: Vec<&str> = active_members(&cluster)
+        .filter(|member| member.https.is_none())
+        .map(|member| member.name.as_str())
+        .collect();
     let status = send(&SecurityRequest::Enable, client).await?;
     if status == ExitCode::SUCCESS {
         warnings(&report, &without_https).iter().for_each(print_progress);

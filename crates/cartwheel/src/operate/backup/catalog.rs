@@ -13,7 +13,7 @@ use serde::Serialize;
 use crate::common::backup_folder::{self, MANIFEST, Manifest};
 use crate::common::client::Client;
 use crate::common::duration::{age, date};
-use crate::common::output::{print_progress, spinner};
+use crate::common::output::{print_progress, spinner, warn};
 use crate::common::survey::members;
 use crate::common::table::Table;
 
@@ -74,7 +74,7 @@ impl Catalog {
                     path.display()
                 )),
                 Ok(None) => {}
-                Err(why) => print_progress(&format!("cartwheel: warning: {why}")),
+                Err(why) => warn(&why),
             }
         }
         Ok(Self::new(backups, Vec::new()))

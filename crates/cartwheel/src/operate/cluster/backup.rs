@@ -7,7 +7,7 @@ use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::common::client::Client;
-use crate::common::output::{counted, print_line, print_progress, report_failure, spinner, to_json};
+use crate::common::output::{counted, print_line, print_progress, report_failure, spinner, to_json, warn};
 use crate::common::survey::members;
 
 #[derive(Serialize)]
@@ -65,9 +65,7 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
     }
     if failed.is_empty() {
         if all.iter().any(|result| result.kept) {
-            print_progress(
-                &"cartwheel: warning: some backups are older; keys deleted since then may reappear after a restore",
-            );
+            warn(&"some backups are older; keys deleted since then may reappear after a restore");
         }
         return Ok(ExitCode::SUCCESS);
     }

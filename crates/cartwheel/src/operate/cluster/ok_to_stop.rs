@@ -12,8 +12,8 @@ use serde::Serialize;
 
 use crate::common::client::Client;
 use crate::common::duration::seconds;
-use crate::common::output::{counted, print_progress, print_result};
-use crate::common::survey::{NodeSurvey, Survey, survey};
+use crate::common::output::{counted, print_progress, print_result, success_if};
+use crate::common::survey::{NodeSurvey, Survey, active_members, survey};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -86,7 +86,7 @@ pub async fn run(
             format!("do not stop {name} yet (use --wait to wait):\n  {}", verdict.waits_for.join("\n  "))
         }
     })?;
-    Ok(if verdict.ok { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(success_if(verdict.ok))
 }
 
 fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String, String> {
@@ -103,9 +103,7 @@ fn stop_check(Survey { cluster, nodes }: &Survey) -> StopCheck {
     check.is_ring_changing = cluster.ring.phase != "settled";
     check.homes_min = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
     for NodeSurvey { name, silent, report, .. } in nodes {
-        let mut active =
-            cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
-        let Some(member) = active.find(|member| member.name == *name) else { continue };
+        let Some(member) = active_members(cluster).find(|member| member.name == *name) else { continue };
         let condition = report.as_ref().map(|report| {
             let mut condition = MemberCondition::default();
             let why = report.held_back.as_deref().unwrap_or("it is not a member");
@@ -150,7 +148,7 @@ fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<S
 async fn is_any_down(client: &Client, nodes: impl Iterator<Item = &NodeSurvey>) -> bool {
     for node in nodes.filter(|node| node.report.is_none()) {
         let Ok(other) = client.other_node(node.http.as_deref().unwrap_or_default()) else { return true };
-        if other.send_with(Method::GET, "/health", &[], Bytes::new()).await.is_err() {
+        if other.send_empty(Method::GET, "/health").await.is_err() {
             return true;
         }
     }

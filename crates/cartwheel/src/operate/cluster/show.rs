@@ -6,7 +6,7 @@ use cartwheel_node::{
 use super::space;
 use super::status::{ClusterStatus, address_cell};
 use crate::common::output::{counted, quoted};
-use crate::common::survey::{NodeSurvey, Survey};
+use crate::common::survey::{NodeSurvey, Survey, active_members};
 use crate::common::table::Table;
 
 const OWNERS_PER_LINE: usize = 8;
@@ -27,11 +27,10 @@ pub fn status(report: &ClusterStatus) -> String {
     let mut lines = vec![headline(cluster), table.to_string()];
     lines.extend(report.backup_line());
     lines.extend(report.health_lines());
-    let has_old_ring = |member: &&MemberReport| {
-        ["member", "leaving"].contains(&member.status.as_str()) && !member.knows_ring
-    };
-    let with_old_ring: Vec<&str> =
-        cluster.members.iter().filter(has_old_ring).map(|member| member.name.as_str()).collect();
+    let with_old_ring: Vec<&str> = active_members(cluster)
+        .filter(|member| !member.knows_ring)
+        .map(|member| member.name.as_str())
+        .collect();
     if !with_old_ring.is_empty() {
         lines.push(format!("these members have not confirmed this ring yet: {}", with_old_ring.join(" ")));
     }

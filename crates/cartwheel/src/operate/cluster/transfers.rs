@@ -15,7 +15,7 @@ use self::progress::{Progress, Rates};
 use super::{show, space};
 use crate::common::client::Client;
 use crate::common::output::{counted, print_progress, print_result, progress_bar};
-use crate::common::survey::{NodeSurvey, Survey, survey};
+use crate::common::survey::{NodeSurvey, Survey, active_members, survey};
 use crate::common::table::Table;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -118,11 +118,6 @@ impl Transfers {
 
 fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
     let ring = &survey.cluster.ring;
-    let members = survey
-        .cluster
-        .members
-        .iter()
-        .filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
     let wait = |member: &MemberReport| {
         let name = &member.name;
         let node = nodes.iter().find(|node| node.node == member.name)?;
@@ -150,7 +145,7 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
             return None;
         })
     };
-    members.filter_map(wait).collect()
+    active_members(&survey.cluster).filter_map(wait).collect()
 }
 
 /// Lists the disks that are or will be full, followed by the remedies.

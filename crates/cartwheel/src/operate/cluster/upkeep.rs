@@ -7,7 +7,7 @@ use cartwheel_node::{DiskReport, Report, RoundReport, Rounds};
 use indicatif::{HumanBytes, ProgressBar};
 
 use crate::common::client::Client;
-use crate::common::output::{counted, print_progress, print_result, progress_bar};
+use crate::common::output::{counted, print_progress, print_result, progress_bar, success_if};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Generous, because a node that finds damage reopens its store and does not respond in the meantime.
@@ -30,7 +30,7 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode, String> {
             counted(damaged, "damaged file")
         ),
     })?;
-    Ok(if damaged == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(success_if(damaged == 0))
 }
 
 pub async fn compact(client: &Client, json: bool) -> Result<ExitCode, String> {

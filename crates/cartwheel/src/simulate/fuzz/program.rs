@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{Args, github, junit};
 use crate::common::build::warn_if_slow;
 use crate::common::files;
-use crate::common::output::{CommandResult, print_line, to_json};
+use crate::common::output::{CommandResult, print_line, success_if, to_json};
 use crate::simulate::{scenario, watch};
 
 #[derive(clap::Args)]
@@ -79,7 +79,7 @@ pub fn run(args: &Args) -> CommandResult {
     if let Some(path) = &args.junit {
         junit::write_for_program(path, &settings.test, &result, began.elapsed())?;
     }
-    Ok(ExitCode::from(u8::from(result.is_err())))
+    Ok(success_if(result.is_ok()))
 }
 
 fn settings(args: &Args) -> Result<Settings, String> {

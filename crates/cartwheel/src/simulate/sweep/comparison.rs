@@ -76,7 +76,7 @@ impl ComparisonArgs {
             let table = combinations.table(1, &quantities, difference);
             let first = combinations.name(&first[0]);
             print_line(&format!(
-                "\ndifferences from {first}, paired by seed, with 95 % confidence intervals:\n{table}"
+                "\ndifferences from{first}, paired by seed, with 95 % confidence intervals:\n{table}"
             ));
         }
         Ok(())
@@ -150,10 +150,10 @@ impl<'a> Combinations<'a> {
         Some(Self { frame, settings, runs })
     }
 
-    /// Returns the settings of `run`, such as `r=1 w=2`.
-    fn name(&self, run: &[Cell]) -> String {
-        let setting = |index: usize| format!("{}={}", self.frame.columns[index].name, text(&run[index]));
-        self.settings.clone().map(setting).collect::<Vec<_>>().join(" ")
+    /// Returns the settings of `run`, each with a leading space, such as ` r=1 w=2`.
+    pub fn name(&self, run: &[Cell]) -> String {
+        let setting = |index: usize| format!(" {}={}", self.frame.columns[index].name, text(&run[index]));
+        self.settings.clone().map(setting).collect()
     }
 
     fn table(

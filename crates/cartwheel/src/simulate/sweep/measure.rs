@@ -37,6 +37,13 @@ impl Measure {
     }
 }
 
+/// Returns a measure for each of these fields of a report's measurements, under the field's name.
+macro_rules! measured {
+    ($($field:ident: $kind:ident),* $(,)?) => {
+        [$(Measure::new(stringify!($field), Kind::$kind, |report| report.measurements.$field.into())),*]
+    };
+}
+
 pub fn measures() -> Vec<Measure> {
     let mut all = vec![
         Measure::new("verdict", Kind::Text, |report| report.verdict.as_str().into()),
@@ -96,11 +103,10 @@ pub fn measures() -> Vec<Measure> {
             all.push(measure);
         }
     }
+    all.extend(
+        measured! { throughput_per_s: Float, get_mean_us: Int, put_mean_us: Int, ring_change_us: Int },
+    );
     all.extend([
-        Measure::new("throughput_per_s", Kind::Float, |report| report.measurements.throughput_per_s.into()),
-        Measure::new("get_mean_us", Kind::Int, |report| report.measurements.get_mean_us.into()),
-        Measure::new("put_mean_us", Kind::Int, |report| report.measurements.put_mean_us.into()),
-        Measure::new("ring_change_us", Kind::Int, |report| report.measurements.ring_change_us.into()),
         Measure::new(SETTLE_NEEDED, Kind::Int, |report| report.measurements.settle_needed_us.into()),
         // Only the plan knows the command.
         Measure::new(REPLAY, Kind::Text, |_| Cell::Null),
@@ -109,24 +115,20 @@ pub fn measures() -> Vec<Measure> {
 }
 
 fn add_measurements(all: &mut Vec<Measure>) {
-    type Number = fn(&Measurements) -> Option<u64>;
-    let numbers: [(&str, Number); 9] = [
-        ("visits", |measured| Some(measured.visits)),
-        ("visits_succeeded", |measured| Some(measured.visits_succeeded)),
-        ("gets_first_attempt", |measured| Some(measured.gets_first_attempt)),
-        ("puts_first_attempt", |measured| Some(measured.puts_first_attempt)),
-        ("converge_us", |measured| measured.converge_us),
-        ("detect_first_us", |measured| measured.detect_first_us),
-        ("detect_all_us", |measured| measured.detect_all_us),
-        ("spread_us", |measured| measured.spread_us),
-        ("clock_entries_max", |measured| measured.clock_entries_mean.map(|_| measured.clock_entries_max)),
-    ];
-    all.extend(numbers.map(|(name, of)| {
-        Measure::new(name, Kind::Int, move |report| of(&report.measurements).map_or(Cell::Null, count))
+    all.extend(measured! {
+        visits: Int,
+        visits_succeeded: Int,
+        gets_first_attempt: Int,
+        puts_first_attempt: Int,
+        converge_us: Int,
+        detect_first_us: Int,
+        detect_all_us: Int,
+        spread_us: Int,
+    });
+    all.push(Measure::new("clock_entries_max", Kind::Int, |Report { measurements, .. }| {
+        measurements.clock_entries_mean.map(|_| measurements.clock_entries_max).into()
     }));
-    all.push(Measure::new("clock_entries_mean", Kind::Float, |report| {
-        report.measurements.clock_entries_mean.into()
-    }));
+    all.extend(measured! { clock_entries_mean: Float });
     all.push(Measure::new("first_attempt_availability", Kind::Float, |report| {
         report.first_attempt_availability().into()
     }));
@@ -138,18 +140,16 @@ fn add_measurements(all: &mut Vec<Measure>) {
     all.push(Measure::count("copies", |report| {
         report.measurements.nodes.iter().map(|node| node.copies).sum()
     }));
+    all.extend(measured! {
+        imbalance: Float,
+        out_of_balance: Float,
+        read_your_writes_violations: Int,
+        monotonic_reads_violations: Int,
+        gap_us: Int,
+        conflicts: Int,
+        elections: Int,
+    });
     all.extend([
-        Measure::new("imbalance", Kind::Float, |report| report.measurements.imbalance.into()),
-        Measure::new("out_of_balance", Kind::Float, |report| report.measurements.out_of_balance.into()),
-        Measure::new("read_your_writes_violations", Kind::Int, |report| {
-            report.measurements.read_your_writes_violations.into()
-        }),
-        Measure::new("monotonic_reads_violations", Kind::Int, |report| {
-            report.measurements.monotonic_reads_violations.into()
-        }),
-        Measure::new("gap_us", Kind::Int, |report| report.measurements.gap_us.into()),
-        Measure::count("conflicts", |report| report.measurements.conflicts),
-        Measure::new("elections", Kind::Int, |report| report.measurements.elections.into()),
         Measure::new("linearizable_broken", Kind::Int, |report| {
             violations(report.oracles.get(Report::LINEARIZABLE))
         }),
@@ -161,9 +161,7 @@ fn add_measurements(all: &mut Vec<Measure>) {
         })
     }));
     all.push(Measure::new("converge_broken", Kind::Int, |report| violations(report.oracles.get("Converge"))));
-    all.push(Measure::new("false_suspicions", Kind::Int, |report| {
-        report.measurements.false_suspicions.into()
-    }));
+    all.extend(measured! { false_suspicions: Int });
 }
 
 fn bytes_measure(traffic: Traffic) -> Measure {

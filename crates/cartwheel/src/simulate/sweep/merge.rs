@@ -39,7 +39,7 @@ pub fn run(args: &Args) -> Result<Frame, String> {
 }
 
 fn warn_of_several_builds(frame: &Frame) {
-    let Some(index) = frame.columns.iter().position(|column| column.name == "build") else { return };
+    let Some(index) = frame.position("build") else { return };
     let mut builds = frame.rows.iter().filter_map(|row| row[index].as_str());
     if let Some(first) = builds.next()
         && let Some(other) = builds.find(|build| *build != first)

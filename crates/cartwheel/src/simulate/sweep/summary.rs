@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use super::comparison::Combinations;
 use super::measure::{MISSED_FAULTS, SETTLE_NEEDED};
 use crate::common::output::print_line;
 use crate::common::table::Table;
@@ -9,15 +10,13 @@ use crate::simulate::rows::{print_command, print_row};
 /// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the
 /// run number and the seed. Returns `None` if there are no rows or a column is missing.
 pub fn summary(frame: &Frame) -> Option<String> {
-    let run = frame.position(RUN)?;
-    let seed = frame.position("seed")?;
-    let settings = run + 1..seed;
+    let Combinations { settings, runs, .. } = Combinations::of(frame)?;
     let mut header: Vec<&str> =
         frame.columns[settings.clone()].iter().map(|column| column.name.as_str()).collect();
     header.extend(["runs", "green", "availability", "lost writes", "stale reads", "stale"]);
     header.extend(["get p99 ms", "put p99 ms"]);
     let mut table = Table::new(header);
-    for rows in frame.rows.chunk_by(|one, other| one[settings.clone()] == other[settings.clone()]) {
+    for rows in runs {
         let numbers = |name: &str| -> Option<Vec<f64>> {
             let column = frame.position(name)?;
             Some(rows.iter().filter_map(|row| row[column].as_f64()).collect())
@@ -48,19 +47,17 @@ pub fn summary(frame: &Frame) -> Option<String> {
         ]);
         table.push(cells);
     }
-    (!table.is_empty()).then(|| table.fitted(settings.len()))
+    Some(table.fitted(settings.len()))
 }
 
 /// Returns a line for each combination of settings and each fault that was not injected in some of its runs.
 pub fn missed_faults(frame: &Frame) -> Vec<String> {
-    let [Some(run), Some(seed), Some(missed)] = [RUN, "seed", MISSED_FAULTS].map(|name| frame.position(name))
-    else {
+    let Some((combinations, missed)) = Combinations::of(frame).zip(frame.position(MISSED_FAULTS)) else {
         return Vec::new();
     };
     let mut lines = Vec::new();
-    for rows in frame.rows.chunk_by(|one, other| one[run + 1..seed] == other[run + 1..seed]) {
-        let setting = |column: usize| format!(" {}={}", frame.columns[column].name, text(&rows[0][column]));
-        let settings: String = (run + 1..seed).map(setting).collect();
+    for rows in &combinations.runs {
+        let settings = combinations.name(&rows[0]);
         let mut runs: BTreeMap<&str, usize> = BTreeMap::new();
         for sentence in rows.iter().filter_map(|row| row[missed].as_str()).flat_map(|cell| cell.split(" | "))
         {
