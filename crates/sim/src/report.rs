@@ -4,7 +4,7 @@ pub(crate) mod failure;
 mod measurements;
 pub(crate) mod operations;
 mod origin;
-mod pairs;
+pub(crate) mod pairs;
 mod requests;
 pub(crate) mod states;
 pub(crate) mod symptom;
