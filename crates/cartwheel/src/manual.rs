@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
+use anyhow::anyhow;
 use clap::Command;
 
 use crate::common::output::{CommandResult, print_success};
@@ -46,7 +47,7 @@ pub fn completions(mut root: Command, shell: clap_complete::Shell) -> CommandRes
 pub fn man(root: Command, dir: Option<&Path>) -> CommandResult {
     if let Some(dir) = dir {
         clap_mangen::generate_to(root, dir)
-            .map_err(|error| format!("{}: cannot write the pages: {error}", dir.display()))?;
+            .map_err(|error| anyhow!("{}: cannot write the pages: {error}", dir.display()))?;
         return Ok(ExitCode::SUCCESS);
     }
     let mut page = Vec::new();

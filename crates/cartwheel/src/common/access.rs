@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use anyhow::{Result, anyhow, bail};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cartwheel_node::CallerTls;
@@ -57,11 +58,11 @@ pub struct Connected<T: clap::Args> {
 impl Args {
     /// Returns a client that authenticates as `--user`, if given. Fails if a file is invalid or a password
     /// would be sent without TLS.
-    pub fn client(&self) -> Result<Client, String> {
+    pub fn client(&self) -> Result<Client> {
         let Some(user) = &self.user else { return self.client_without_user() };
         // Without TLS, anybody on the network could read the password.
         if let Some(node) = self.node.iter().find(|node| !node.uses_tls) {
-            return Err(format!("{node}: passwords are only sent over https; use the node's https address"));
+            bail!("{node}: passwords are only sent over https; use the node's https address");
         }
         let mut node = self.client_without_user()?;
         let password = std::env::var("CARTWHEEL_PASSWORD").unwrap_or_default();
@@ -70,19 +71,19 @@ impl Args {
     }
 
     /// Returns a client for requests that any node can serve, which moves on if its node stops.
-    pub fn client_with_failover(&self) -> Result<Client, String> {
+    pub fn client_with_failover(&self) -> Result<Client> {
         Ok(self.client()?.with_failover(&self.node))
     }
 
     /// Returns a client that sends no password, for public endpoints. Blocks to probe the nodes if there are
     /// several.
-    pub fn client_without_user(&self) -> Result<Client, String> {
+    pub fn client_without_user(&self) -> Result<Client> {
         for path in [&self.ca, &self.certificate, &self.key].into_iter().flatten() {
             protect_input(path, "a certificate or key that this command reads");
         }
         let identity = self.certificate.as_deref().zip(self.key.as_deref());
         let tls = self.ca.as_deref().map(|ca| CallerTls::new(ca, identity));
-        let tls = tls.transpose().map_err(|error| error.to_string())?;
+        let tls = tls.transpose()?;
         let mut nodes = self.node.clone();
         for node in &mut nodes {
             node.tls.clone_from(&tls);
@@ -98,11 +99,11 @@ impl Args {
     }
 
     /// Rejects several addresses, for a command that is about the node that receives it.
-    pub fn require_one_node(&self) -> Result<(), String> {
+    pub fn require_one_node(&self) -> Result<()> {
         match self.node.len() {
             1 => Ok(()),
             count => {
-                Err(format!("this command is about one node, but {count} are given; choose with --node URL"))
+                Err(anyhow!("this command is about one node, but {count} are given; choose with --node URL"))
             }
         }
     }

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::str::FromStr;
 use std::time::Duration;
 
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use cartwheel_http::{Connection, Error};
 use cartwheel_node::data::PropsLine;
@@ -66,20 +67,22 @@ pub struct NoResponse {
     pub is_sent: bool,
 }
 
-impl From<NoResponse> for String {
-    fn from(failure: NoResponse) -> Self {
-        format!("{}; {}", failure.why, failure.advice)
+impl fmt::Display for NoResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}; {}", self.why, self.advice)
     }
 }
 
+impl std::error::Error for NoResponse {}
+
 /// Runs `command` to completion, and prints a one-line reason if it fails.
-pub fn run_command(command: impl Future<Output = Result<ExitCode, String>>) -> ExitCode {
+pub fn run_command(command: impl Future<Output = Result<ExitCode>>) -> ExitCode {
     runtime().and_then(|runtime| runtime.block_on(command)).unwrap_or_else(|why| report_failure(&why))
 }
 
 /// Returns a runtime that runs on the calling thread.
-pub fn runtime() -> Result<Runtime, String> {
-    Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start: {error}"))
+pub fn runtime() -> Result<Runtime> {
+    Builder::new_current_thread().enable_all().build().map_err(|error| anyhow!("cannot start: {error}"))
 }
 
 /// Returns the first of `nodes` that is ready, or else the first that responds, or else the last, whose error
@@ -96,7 +99,7 @@ pub async fn choose(nodes: &[Client]) -> &Client {
             }
             Ok(response) => {
                 chosen.get_or_insert(index);
-                failures.push(node.failure(&response));
+                failures.push(node.failure(&response).to_string());
             }
             Err(failure) => failures.push(failure.why),
         }
@@ -148,8 +151,10 @@ impl FromStr for Client {
 
 impl Client {
     /// Returns a client for another node of the same cluster, with the same scheme and the same credentials.
-    pub fn other_node(&self, address: &str) -> Result<Self, String> {
-        let other_node: Self = format!("{}{address}", if self.uses_tls { HTTPS } else { HTTP }).parse()?;
+    pub fn other_node(&self, address: &str) -> Result<Self> {
+        let other_node: Self = format!("{}{address}", if self.uses_tls { HTTPS } else { HTTP })
+            .parse()
+            .map_err(anyhow::Error::msg)?;
         Ok(Self {
             authority: other_node.authority,
             is_discovered: true,
@@ -173,11 +178,11 @@ impl Client {
         Self { retries_while_opening: true, ..self.clone() }
     }
 
-    pub async fn cluster(&self) -> Result<ClusterReport, String> {
+    pub async fn cluster(&self) -> Result<ClusterReport> {
         self.get("/cartwheel/cluster").await
     }
 
-    pub async fn props(&self) -> Result<Vec<PropsLine>, String> {
+    pub async fn props(&self) -> Result<Vec<PropsLine>> {
         self.get("/cartwheel/props").await
     }
 
@@ -186,25 +191,21 @@ impl Client {
         self.send_with(method, path, &[], Bytes::new()).await
     }
 
-    pub async fn plan(&self) -> Result<AdminAnswer, String> {
+    pub async fn plan(&self) -> Result<AdminAnswer> {
         self.get("/cartwheel/cluster/plan").await
     }
 
-    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         self.decode(&self.send(Method::GET, path, Bytes::new()).await?)
     }
 
-    pub async fn post<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T, String> {
+    pub async fn post<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T> {
         self.decode(&self.send(Method::POST, path, to_json(body)).await?)
     }
 
     /// Requests a page of data, retrying a few times while the cluster is overloaded or cannot reach a
     /// quorum.
-    pub async fn post_repeatable<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        body: &impl Serialize,
-    ) -> Result<T, String> {
+    pub async fn post_repeatable<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T> {
         let client = Self { response_timeout: PAGE_TIMEOUT, ..self.clone() };
         let body = to_json(body);
         let mut response = client.send(Method::POST, path, body.clone()).await?;
@@ -218,7 +219,7 @@ impl Client {
     }
 
     /// Sends a request that the node may reject. A rejection is returned as the inner error.
-    pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<(), String>, String> {
+    pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<(), String>> {
         let response = self.send(Method::POST, path, to_json(body)).await?;
         match serde_json::from_slice::<AdminError>(response.body()) {
             _ if response.status().is_success() => Ok(Ok(())),
@@ -228,21 +229,21 @@ impl Client {
     }
 
     /// Returns the node's response if it is accepting client requests, and otherwise the reason as an error.
-    pub async fn ready(&self) -> Result<String, String> {
+    pub async fn ready(&self) -> Result<String> {
         let response = self.send(Method::GET, "/ready", Bytes::new()).await?;
         let text = String::from_utf8_lossy(response.body()).trim_end().to_owned();
-        if response.status().is_success() { Ok(text) } else { Err(format!("{self}: {text}")) }
+        if response.status().is_success() { Ok(text) } else { Err(anyhow!("{self}: {text}")) }
     }
 
-    pub fn decode<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T, String> {
+    pub fn decode<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T> {
         if !response.status().is_success() {
             return Err(self.failure(response));
         }
-        let unexpected = |error| format!("{self}: this release cannot decode the response: {error}");
+        let unexpected = |error| anyhow!("{self}: this release cannot decode the response: {error}");
         serde_json::from_slice(response.body()).map_err(unexpected)
     }
 
-    pub async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Response<Bytes>, String> {
+    pub async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Response<Bytes>> {
         let headers = [(CONTENT_TYPE.as_str(), "application/json")];
         let send = || self.send_with(method.clone(), path, &headers, body.clone());
         let mut result = send().await;
@@ -285,7 +286,7 @@ impl Client {
         kept: &mut Option<Connection>,
         path: &str,
         request: &impl Serialize,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes> {
         let headers = [(CONTENT_TYPE.as_str(), "application/json")];
         loop {
             let is_reused = kept.is_some();
@@ -336,17 +337,17 @@ impl Client {
     }
 
     /// Formats an error response from the Riak API, whose errors are plain text.
-    pub fn failure_of_riak(&self, response: &Response<Bytes>) -> String {
+    pub fn failure_of_riak(&self, response: &Response<Bytes>) -> anyhow::Error {
         let numbers = response.headers().get("x-cartwheel-error").map(http::HeaderValue::as_bytes);
         let text = numbers.unwrap_or(response.body()).trim_ascii();
         if matches!(response.status().as_u16(), 401 | 403 | 426) || text.is_empty() || text.starts_with(b"<")
         {
             return self.failure(response);
         }
-        format!("{self}: {}", UserBytes::from(&text[..text.len().min(1_000)]))
+        anyhow!("{self}: {}", UserBytes::from(&text[..text.len().min(1_000)]))
     }
 
-    fn failure(&self, response: &Response<Bytes>) -> String {
+    fn failure(&self, response: &Response<Bytes>) -> anyhow::Error {
         let why = match (serde_json::from_slice::<AdminError>(response.body()), response.status().as_u16()) {
             (Ok(refused), _) => refused.message,
             (_, 401) if self.credentials.is_some() => {
@@ -361,7 +362,7 @@ impl Client {
             (_, 503) if let Some(why) = one_line(response.body()) => why.to_owned(),
             _ => format!("responded with {}; is it a Cartwheel node?", response.status()),
         };
-        format!("{self}: {why}")
+        anyhow!("{self}: {why}")
     }
 
     fn check_not_simulated(&self) -> Result<(), NoResponse> {
@@ -465,7 +466,7 @@ mod tests {
         let failure = |body: &'static str| {
             let mut response = Response::new(Bytes::from_static(body.as_bytes()));
             *response.status_mut() = http::StatusCode::SERVICE_UNAVAILABLE;
-            client.failure(&response)
+            client.failure(&response).to_string()
         };
         let why = "degraded: the store failed; ask another node";
         assert_eq!(failure("degraded: the store failed; ask another node\n"), format!("{client}: {why}"));

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
+use anyhow::{Error, Result, anyhow, bail, ensure};
 use tempfile::{NamedTempFile, TempPath};
 
 /// The device and inode of each protected input of this process, with its description.
@@ -121,7 +122,7 @@ pub fn directory(path: &Path) -> &Path {
 
 /// Checks that the file can be written later, creating its parent directories if necessary. Deletes an
 /// existing file, which could be mistaken for the result if this process is killed.
-pub fn prepare(path: &Path) -> Result<(), String> {
+pub fn prepare(path: &Path) -> Result<()> {
     let opened = register_output(path)
         .and_then(|()| fs::create_dir_all(directory(path)))
         .and_then(|()| File::options().create(true).append(true).open(path));
@@ -134,7 +135,7 @@ pub fn prepare(path: &Path) -> Result<(), String> {
 }
 
 /// Writes a [`NewFile`], and creates its parent directories if necessary.
-pub fn write(path: &Path, text: &str) -> Result<(), String> {
+pub fn write(path: &Path, text: &str) -> Result<()> {
     fs::create_dir_all(directory(path)).map_err(|error| cannot_write(path, &error))?;
     fill(path, Readers::Anyone, |out| out.write_all(text.as_bytes()))
 }
@@ -143,21 +144,18 @@ pub fn fill(
     path: &Path,
     readers: Readers,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> Result<(), String> {
+) -> Result<()> {
     let written =
         NewFile::create(path, readers).and_then(|mut file| write(&mut file.out).and_then(|()| file.finish()));
     written.map_err(|error| cannot_write(path, &error))
 }
 
 /// Rejects any output that is the same file as the scenario, even under another name.
-pub fn protect_scenario<'a>(
-    scenario: &Path,
-    outputs: impl IntoIterator<Item = &'a PathBuf>,
-) -> Result<(), String> {
+pub fn protect_scenario<'a>(scenario: &Path, outputs: impl IntoIterator<Item = &'a PathBuf>) -> Result<()> {
     let Some(input) = identity(scenario) else { return Ok(()) };
     match outputs.into_iter().find(|path| identity(path) == Some(input)) {
         Some(path) => {
-            Err(format!("{} is the scenario and would be overwritten; choose another file", path.display()))
+            Err(anyhow!("{} is the scenario and would be overwritten; choose another file", path.display()))
         }
         None => Ok(()),
     }
@@ -210,12 +208,12 @@ pub fn report_replaced() {
 
 /// Rejects a name whose extension promises a well-known format other than `extension`. Neutral names, such as
 /// `/dev/stdout` or `shop.monday`, pass.
-pub fn check_format(path: &Path, extension: &str) -> Result<(), String> {
+pub fn check_format(path: &Path, extension: &str) -> Result<()> {
     const FORMATS: &str = "7z br bz2 gz lz4 tar tgz xz zip zst csv jsonl parquet sql tsv xlsx \
                            bmp eps gif jpeg jpg pdf png svg svgz tiff webp";
     let found = path.extension().unwrap_or_default().to_string_lossy().to_lowercase();
     if found != extension && FORMATS.split(' ').any(|format| format == found) {
-        return Err(format!("{}: this command writes .{extension}, not .{found}", path.display()));
+        bail!("{}: this command writes .{extension}, not .{found}", path.display());
     }
     Ok(())
 }
@@ -225,21 +223,23 @@ fn identity(path: &Path) -> Option<(u64, u64)> {
 }
 
 /// Validates the `--plot` path before any work starts.
-pub fn check_plot(path: &Path) -> Result<(), String> {
+pub fn check_plot(path: &Path) -> Result<()> {
     check_output("--plot", path, "svg")
 }
 
 /// Validates the path given for `option` before any work starts.
-pub fn check_output(option: &str, path: &Path, extension: &str) -> Result<(), String> {
-    if !path.extension().is_some_and(|found| found.eq_ignore_ascii_case(extension)) {
-        return Err(format!("{option} {}: unknown file extension; expected .{extension}", path.display()));
-    }
+pub fn check_output(option: &str, path: &Path, extension: &str) -> Result<()> {
+    ensure!(
+        path.extension().is_some_and(|found| found.eq_ignore_ascii_case(extension)),
+        "{option} {}: unknown file extension; expected .{extension}",
+        path.display()
+    );
     let created = fs::create_dir_all(directory(path)).and_then(|()| temporary_for(path, Readers::Anyone));
     let writable = if path.is_dir() { Err(ErrorKind::IsADirectory.into()) } else { created.map(drop) };
     writable.map_err(|error| cannot_write(path, &error))
 }
 
-pub fn write_plot(path: &Path, figure: &cartwheel_plot::Figure) -> Result<(), String> {
+pub fn write_plot(path: &Path, figure: &cartwheel_plot::Figure) -> Result<()> {
     write(path, &figure.to_string())?;
     super::output::print_progress(&format!("plot          {}", path.display()));
     Ok(())
@@ -251,8 +251,8 @@ pub fn is_replaceable(path: &Path) -> bool {
     fs::symlink_metadata(path).map_or(true, |found| found.is_file())
 }
 
-pub fn cannot_write(path: &Path, error: &io::Error) -> String {
-    format!("{}: cannot write: {error}", path.display())
+pub fn cannot_write(path: &Path, error: &io::Error) -> Error {
+    anyhow!("{}: cannot write: {error}", path.display())
 }
 
 /// Returns a file name for a run, without an extension. Characters that could lead to another directory, or

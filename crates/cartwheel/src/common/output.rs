@@ -1,7 +1,6 @@
 //! Terminal output. Results go to standard output, errors and progress to standard error.
 
 use std::borrow::Cow;
-use std::error::Error;
 use std::ffi::OsStr;
 use std::fmt::Display;
 use std::io::{self, ErrorKind, Write};
@@ -9,6 +8,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
+use anyhow::Result;
 pub use cartwheel_sim::counted;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde::Serialize;
@@ -17,7 +17,10 @@ use serde::Serialize;
 pub const BAD_INPUT: u8 = 2;
 
 /// The exit status of a command, or a one-line error that the caller reports with [`BAD_INPUT`].
-pub type CommandResult = Result<ExitCode, Box<dyn Error>>;
+///
+/// Only an error's own message is printed, because many of our errors already quote their source. So wrap an
+/// error with `anyhow!("what failed: {error}")`, and use `context` only on an `Option`.
+pub type CommandResult = Result<ExitCode>;
 
 /// The first error that occurred while printing a result.
 static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
@@ -50,7 +53,7 @@ pub fn unwritten_result() -> Option<String> {
     WRITE_ERROR.get().map(|error| format!("the result could not be written to standard output: {error}"))
 }
 
-pub fn print_success<E>(result: &impl Display) -> Result<ExitCode, E> {
+pub fn print_success(result: &impl Display) -> Result<ExitCode> {
     print_line(result);
     Ok(ExitCode::SUCCESS)
 }
@@ -59,11 +62,7 @@ pub fn print_report(report: &(impl Display + Serialize), json: bool) {
     if json { print_line(&to_json(report)) } else { print_line(report) }
 }
 
-pub fn print_result<T: Serialize>(
-    json: bool,
-    what: &T,
-    show: impl FnOnce(&T) -> String,
-) -> Result<ExitCode, String> {
+pub fn print_result<T: Serialize>(json: bool, what: &T, show: impl FnOnce(&T) -> String) -> Result<ExitCode> {
     print_success(&if json { to_json(what) } else { show(what) })
 }
 
@@ -81,7 +80,7 @@ pub fn report_bad_input(message: &impl Display) -> ExitCode {
 }
 
 /// Prints the reason to standard output, as `riak admin` does.
-pub fn print_refusal(why: &str) -> Result<ExitCode, String> {
+pub fn print_refusal(why: &str) -> Result<ExitCode> {
     print_line(&why);
     Ok(ExitCode::FAILURE)
 }

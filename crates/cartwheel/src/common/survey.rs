@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anyhow::{Context, Result, bail, ensure};
 use cartwheel_node::{ClusterReport, MemberReport, Report};
 use serde::Serialize;
 
@@ -27,12 +28,15 @@ pub struct NodeSurvey {
 
 impl NodeSurvey {
     /// Returns a client for this member with the credentials of `client`, or the reason why it is silent.
-    pub fn client(&self, client: &Client) -> Result<Client, String> {
-        self.silent.clone().map_or_else(|| client.other_node(self.http.as_deref().unwrap_or_default()), Err)
+    pub fn client(&self, client: &Client) -> Result<Client> {
+        if let Some(why) = &self.silent {
+            bail!("{why}");
+        }
+        client.other_node(self.http.as_deref().unwrap_or_default())
     }
 }
 
-pub async fn survey(client: &Client) -> Result<Survey, String> {
+pub async fn survey(client: &Client) -> Result<Survey> {
     let cluster = client.cluster().await?;
     let present =
         cluster.members.iter().filter(|member| !["left", "removed"].contains(&member.status.as_str()));
@@ -44,7 +48,7 @@ pub async fn survey(client: &Client) -> Result<Survey, String> {
         let own_cluster = (cluster.cluster.clone(), cluster.identity.clone());
         requests.spawn(async move {
             let report = status_of(other_node, &name, own_cluster).await;
-            let silent = report.as_ref().err().cloned();
+            let silent = report.as_ref().err().map(ToString::to_string);
             (index, NodeSurvey { name, http, silent, report: report.ok() })
         });
     }
@@ -59,23 +63,21 @@ async fn status_of(
     node: Option<Client>,
     member: &str,
     (name, identity): (String, Option<String>),
-) -> Result<Report, String> {
-    let mut node = node.ok_or("it has not announced a usable HTTP address")?;
+) -> Result<Report> {
+    let mut node = node.context("it has not announced a usable HTTP address")?;
     node.response_timeout = STATUS_TIMEOUT;
     let theirs = node.cluster().await?;
     if theirs.cluster != name || identity.zip(theirs.identity).is_some_and(|(ours, theirs)| ours != theirs) {
-        return Err(format!("its address points to another cluster, named {}", theirs.cluster));
+        bail!("its address points to another cluster, named {}", theirs.cluster);
     }
     let report: Report = node.get("/cartwheel/status").await?;
     // The address may point to the wrong node. For example, 127.0.0.1 is a different node on every machine.
-    if report.about.node != member {
-        return Err(format!("its address points to {}", report.about.node));
-    }
+    ensure!(report.about.node == member, "its address points to {}", report.about.node);
     Ok(report)
 }
 
 /// Returns the nodes that may hold data.
-pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>, String> {
+pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>> {
     let mut client = client.clone();
     client.response_timeout = STATUS_TIMEOUT;
     let Survey { cluster, mut nodes } = survey(&client).await?;

@@ -3,8 +3,8 @@
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 
-use bytes::Bytes;
-use cartwheel_node::data::{BucketSize, PageRequest, PropsLine, UserBytes};
+use anyhow::{Result, anyhow, bail};
+use cartwheel_node::data::{BucketSize, PageRequest, UserBytes};
 use http::Method;
 use indicatif::{HumanBytes, ProgressBar};
 use serde_json::json;
@@ -75,21 +75,21 @@ enum ListForm {
 }
 
 impl BucketArgs {
-    async fn find(&self, client: &Client) -> Result<Bucket, String> {
+    async fn find(&self, client: &Client) -> Result<Bucket> {
         let bucket = self.names.find_bucket(client, &self.bucket).await;
         if self.must_exist && bucket.presence(client).await? == Presence::Absent {
-            return Err(bucket.no_keys());
+            bail!(bucket.no_keys());
         }
         Ok(bucket)
     }
 }
 
 impl Args {
-    pub fn check_can_confirm(&self) -> Result<(), String> {
+    pub fn check_can_confirm(&self) -> Result<()> {
         match &self.command {
             Command::Delete { target, yes: false } if !io::stdin().is_terminal() => {
                 let name = target.names.literal(&target.bucket);
-                Err(format!("this permanently deletes all keys in {name}; add --yes to confirm"))
+                Err(anyhow!("this permanently deletes all keys in {name}; add --yes to confirm"))
             }
             _ => Ok(()),
         }
@@ -105,7 +105,7 @@ fn is_confirmed(client: &Client, bucket: &Bucket) -> bool {
     io::stdin().read_line(&mut answer).is_ok() && answer.trim_end_matches(['\r', '\n']) == bucket.to_string()
 }
 
-pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCode, String> {
+pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCode> {
     let form = match (json, args.null) {
         (true, _) => ListForm::Json,
         (_, true) => ListForm::Null,
@@ -119,14 +119,15 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
         request = find(requests.collect(), async |request| listed(client, "keys", request).await).await;
     }
     if list(Pages::new(client, "keys", request), form).await? == 0
-        && (args.prefix.is_none() || listed(client, "keys", &bucket.request()).await == Ok(Presence::Absent))
+        && (args.prefix.is_none()
+            || matches!(listed(client, "keys", &bucket.request()).await, Ok(Presence::Absent)))
     {
         warn(&bucket.no_keys());
     }
     Ok(ExitCode::SUCCESS)
 }
 
-pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<ExitCode, String> {
+pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<ExitCode> {
     let (target, size, warnings, text) = match command {
         Command::List(names) => {
             let bucket_type = names.find_type(client).await.unwrap_or_else(UserBytes::default_type);
@@ -156,7 +157,7 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             // second bucket and delete that too.
             if yes && args.names.reading.is_none() && target != args.names.literal(&args.bucket) {
                 let words = target.in_words();
-                return Err(format!("nothing was deleted; if you mean {words}, add --names printed"));
+                bail!("nothing was deleted; if you mean {words}, add --names printed");
             }
             if !yes && !is_confirmed(client, &target) {
                 return Ok(report_bad_input(&"the name does not match; nothing was deleted"));
@@ -196,13 +197,13 @@ async fn mention_other_types(client: &Client) {
 
 /// Deletes the keys first and the properties last, because the properties determine where the keys are
 /// stored.
-async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize, String> {
+async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize> {
     let mut size = BucketSize::default();
     let deleted = add_pages(Pages::new(client, "delete", target.request()), "deleted", &mut size).await;
     let keys = counted(size.keys as usize, "key");
     deleted.map_err(|why| match size.keys {
         0 => why,
-        _ => format!("{why}; at least {keys} were deleted, run the command again to delete the rest"),
+        _ => anyhow!("{why}; at least {keys} were deleted, run the command again to delete the rest"),
     })?;
     let path = bucket_path(&target.bucket_type, &target.name) + "/props";
     let why = match client.send_empty(Method::DELETE, &path).await {
@@ -210,10 +211,10 @@ async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize, String> 
         Ok(response) => client.failure_of_riak(&response),
         Err(why) => why.into(),
     };
-    Err(format!("{why}; deleted {keys}, but the bucket may still have its properties"))
+    Err(anyhow!("{why}; deleted {keys}, but the bucket may still have its properties"))
 }
 
-async fn add_pages(mut pages: Pages<'_>, verb: &str, size: &mut BucketSize) -> Result<(), String> {
+async fn add_pages(mut pages: Pages<'_>, verb: &str, size: &mut BucketSize) -> Result<()> {
     let bar = spinner(&format!("{{human_pos}} keys {verb}"));
     while let Some(page) = pages.next().await? {
         *size += page;
@@ -224,7 +225,7 @@ async fn add_pages(mut pages: Pages<'_>, verb: &str, size: &mut BucketSize) -> R
 
 /// Prints the names and returns their count. On failure the JSON array is left unterminated, so that it
 /// cannot be mistaken for the full list.
-async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<u64, String> {
+async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<u64> {
     let bar =
         if io::stdout().is_terminal() { ProgressBar::hidden() } else { spinner("{human_pos} names listed") };
     let mut count = 0;
@@ -233,7 +234,7 @@ async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<u64, String> {
         match bar.suspend(|| write_names(page.as_deref(), form, &mut count)) {
             Ok(()) if page.is_some() => bar.set_position(count),
             Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-                return Err(format!("cannot write the list: {error}"));
+                bail!("cannot write the list: {error}");
             }
             _ => return Ok(count),
         }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::common::client::Client;
-use crate::common::output::{counted, print_progress, spinner, warn};
+use crate::common::output::{counted, spinner, warn};
 use crate::common::survey::{NodeSurvey, members};
 
 /// How long a listing waits for hints to be delivered to running members.

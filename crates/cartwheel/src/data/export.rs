@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::{Result, anyhow, bail};
 use cartwheel_core::Key;
 use cartwheel_node::data::{KeyLine, PropsLine, UserBytes};
 use indicatif::{HumanBytes, ProgressBar};
@@ -58,15 +59,15 @@ struct Exported {
 }
 
 /// `client` is `None` if the keys come from a backup.
-pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool) -> Result<ExitCode, String> {
+pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool) -> Result<ExitCode> {
     let exported = if file.is_temporary() {
         // Without a handler, a signal would leave behind a hidden temporary file that contains user data.
-        let stop = stop_signal().map_err(|error| error.to_string())?;
+        let stop = stop_signal()?;
         let exported = tokio::select! {
             exported = export(client, args, file) => exported,
-            () = stop => Err("interrupted".to_owned()),
+            () = stop => Err(anyhow!("interrupted")),
         };
-        exported.map_err(|why| format!("{why}; {} was not written", args.file.display()))?
+        exported.map_err(|why| anyhow!("{why}; {} was not written", args.file.display()))?
     } else {
         export(client, args, file).await?
     };
@@ -89,7 +90,7 @@ pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool)
     Ok(ExitCode::SUCCESS)
 }
 
-async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Exported, String> {
+async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Exported> {
     let mut export = Export {
         file,
         bar: spinner("{human_pos} keys exported{msg}"),
@@ -109,11 +110,10 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
         && keys == 0
         && export.props.len() == types
     {
-        return Err(if client.is_some() {
-            bucket.no_keys()
-        } else {
-            format!("the backup has no keys in {}", bucket.in_words())
-        });
+        if client.is_some() {
+            bail!(bucket.no_keys());
+        }
+        bail!("the backup has no keys in {}", bucket.in_words());
     }
     let types = if export.file.format == Format::Export { types } else { 0 };
     Ok(Exported { keys, buckets: export.buckets.len(), types, bytes: export.file.finish(keys)?, warnings })
@@ -134,7 +134,7 @@ impl Export {
         client: &Client,
         names: &NameArgs,
         bucket: Option<&UserBytes>,
-    ) -> Result<(Scope, Vec<String>), String> {
+    ) -> Result<(Scope, Vec<String>)> {
         let scope = match bucket {
             Some(name) => Scope::from(names.find_bucket(client, name).await),
             None => Scope { bucket_type: names.find_type(client).await, bucket: None },
@@ -159,7 +159,7 @@ impl Export {
         mut backup: MergedBackup,
         names: &NameArgs,
         bucket: Option<&UserBytes>,
-    ) -> Result<(Scope, Vec<String>), String> {
+    ) -> Result<(Scope, Vec<String>)> {
         let props = backup.props();
         let scope = match bucket {
             Some(name) => Scope::from(names.bucket_among_types(name, &props)),
@@ -169,13 +169,13 @@ impl Export {
             && name.0 != Key::DEFAULT_TYPE
             && props.iter().all(|line| line.bucket_type != *name)
         {
-            return Err(format!("the backup has no bucket type {name}"));
+            bail!("the backup has no bucket type {name}");
         }
         self.begin(&backup.cluster_name, &scope, props)?;
         let mut percent = 0;
         while let Some((key, state)) = backup.next()? {
             if state.is_found() && scope.contains(key.bucket_type(), Some(key.bucket())) {
-                self.add(KeyLine::encode(&key, state).map_err(|error| error.to_string())?)?;
+                self.add(KeyLine::encode(&key, state)?)?;
             }
             if key.token().0 / (u64::MAX / 100) > percent {
                 percent += 1;
@@ -187,14 +187,14 @@ impl Export {
         Ok((scope, backup.doubts()))
     }
 
-    fn begin(&mut self, cluster: &str, scope: &Scope, props: Vec<PropsLine>) -> Result<(), String> {
+    fn begin(&mut self, cluster: &str, scope: &Scope, props: Vec<PropsLine>) -> Result<()> {
         self.props = props;
         self.props
             .retain(|line| scope.contains(&line.bucket_type.0, line.bucket.as_ref().map(|name| &name.0[..])));
         self.file.begin(cluster, scope, &self.props)
     }
 
-    fn add(&mut self, line: KeyLine) -> Result<(), String> {
+    fn add(&mut self, line: KeyLine) -> Result<()> {
         self.file.write_key(&line)?;
         self.buckets.insert([line.bucket_type, line.bucket]);
         self.bar.inc(1);

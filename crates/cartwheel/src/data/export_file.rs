@@ -6,6 +6,7 @@ use std::io::{self, BufWriter, Write};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Result, anyhow, bail, ensure};
 use cartwheel_node::data::{KeyLine, PropsLine};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -35,11 +36,11 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn create(path: &Path, format: Option<Format>) -> Result<Self, String> {
+    pub fn create(path: &Path, format: Option<Format>) -> Result<Self> {
         let is_csv = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("csv"));
         let format = format.unwrap_or(if is_csv { Format::Csv } else { Format::Export });
         check_format(path, if format == Format::Csv { "csv" } else { "jsonl" }).map_err(|why| {
-            format!("{why}; to compress or convert, use a pipe: cartwheel export - | gzip > FILE")
+            anyhow!("{why}; to compress or convert, use a pipe: cartwheel export - | gzip > FILE")
         })?;
         let (file, temporary) = Self::open(path).map_err(|error| cannot_write(path, &error))?;
         Ok(Self { out: BufWriter::new(file), path: path.to_owned(), temporary, bytes: 0, format })
@@ -61,7 +62,7 @@ impl Writer {
         self.temporary.is_some()
     }
 
-    pub fn begin(&mut self, cluster: &str, scope: &Scope, props: &[PropsLine]) -> Result<(), String> {
+    pub fn begin(&mut self, cluster: &str, scope: &Scope, props: &[PropsLine]) -> Result<()> {
         if self.format == Format::Csv {
             return self.write_bytes(&cartwheel_tables::csv_file::line(plain::COLUMNS.map(String::from)));
         }
@@ -72,16 +73,16 @@ impl Writer {
         props.iter().try_for_each(|line| self.write(line))
     }
 
-    pub fn write_key(&mut self, line: &KeyLine) -> Result<(), String> {
+    pub fn write_key(&mut self, line: &KeyLine) -> Result<()> {
         if self.format == Format::Export {
             return self.write(line);
         }
-        let (key, state) = line.decode().map_err(|error| error.to_string())?;
+        let (key, state) = line.decode()?;
         self.write_bytes(&plain::lines(&key, &state, self.format)?)
     }
 
     /// Writes a line that plain files do not have.
-    fn write(&mut self, line: &impl Serialize) -> Result<(), String> {
+    fn write(&mut self, line: &impl Serialize) -> Result<()> {
         if self.format != Format::Export {
             return Ok(());
         }
@@ -89,13 +90,13 @@ impl Writer {
         self.write_bytes(b"\n")
     }
 
-    fn write_bytes(&mut self, bytes: &[u8]) -> Result<(), String> {
+    fn write_bytes(&mut self, bytes: &[u8]) -> Result<()> {
         self.bytes += bytes.len() as u64;
         self.out.write_all(bytes).map_err(|error| cannot_write(&self.path, &error))
     }
 
     /// Writes the trailer, makes the file durable, and returns its size.
-    pub fn finish(mut self, keys: u64) -> Result<u64, String> {
+    pub fn finish(mut self, keys: u64) -> Result<u64> {
         self.write(&json!({ "exported_keys": keys }))?;
         let saved = self.out.flush().and_then(|()| {
             let Some(temporary) = self.temporary else { return Ok(()) };
@@ -128,9 +129,9 @@ impl Reader {
     }
 
     /// Returns `None` at the end of a complete file.
-    pub fn next(&mut self) -> Result<Option<Line>, String> {
-        while let Some(text) = self.input.next_line().map_err(|why| self.input.error(&why))? {
-            if let Some(line) = self.parse(&text).map_err(|why| self.input.error(&why))? {
+    pub fn next(&mut self) -> Result<Option<Line>> {
+        while let Some(text) = self.input.next_line().map_err(|why| self.input.error(why))? {
+            if let Some(line) = self.parse(&text).map_err(|why| self.input.error(why))? {
                 return Ok(Some(line));
             }
         }
@@ -141,7 +142,7 @@ impl Reader {
     }
 
     /// Parses one line. Returns `None` for the header and the trailer.
-    fn parse(&mut self, text: &[u8]) -> Result<Option<Line>, String> {
+    fn parse(&mut self, text: &[u8]) -> Result<Option<Line>> {
         let Some(keys) = self.keys else {
             self.scope = parse_header(text)?;
             self.keys = Some(0);
@@ -149,34 +150,33 @@ impl Reader {
         };
         let value: Value = serde_json::from_slice(text).map_err(|error| json_error(&error))?;
         let line = if value.get("cartwheel_export").is_some() {
-            return Err("another export starts here, so the previous one is truncated".to_owned());
+            bail!("another export starts here, so the previous one is truncated");
         } else if let Some(exported) = value.get("exported_keys") {
             self.keys = None;
-            let why = || {
-                format!(
-                    "`exported_keys` is {exported}, but there were {keys}; correct it if you have edited the file"
-                )
-            };
-            return (*exported == keys).then_some(None).ok_or_else(why);
+            ensure!(
+                *exported == keys,
+                "`exported_keys` is {exported}, but there were {keys}; correct it if you have edited the file"
+            );
+            return Ok(None);
         } else if value.get("props").is_some() {
             serde_json::from_value(value).map(Line::Props)
         } else if value.is_object() {
             self.keys = Some(keys + 1);
             serde_json::from_value(value).map(Line::Key)
         } else {
-            return Err("expected a JSON object".to_owned());
+            bail!("expected a JSON object");
         };
-        line.map(Some).map_err(|error| error.to_string())
+        Ok(Some(line?))
     }
 }
 
-fn parse_header(text: &[u8]) -> Result<Option<Scope>, String> {
+fn parse_header(text: &[u8]) -> Result<Option<Scope>> {
     let header: Value = serde_json::from_slice(text).unwrap_or_default();
     match &header["cartwheel_export"] {
         format if *format == FORMAT => Ok(serde_json::from_value(header["scope"].clone()).ok()),
         Value::Number(format) => {
-            Err(format!("the export has format {format}, but this release reads format {FORMAT}"))
+            Err(anyhow!("the export has format {format}, but this release reads format {FORMAT}"))
         }
-        _ => Err("expected an export header, the line that contains `cartwheel_export`".to_owned()),
+        _ => Err(anyhow!("expected an export header, the line that contains `cartwheel_export`")),
     }
 }

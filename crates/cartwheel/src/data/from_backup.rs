@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Error, Result, anyhow, bail};
 use bytes::Bytes;
 use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::NodeId;
@@ -42,27 +43,27 @@ pub struct MergedBackup {
 }
 
 impl Replica {
-    fn advance(&mut self) -> Result<Option<Entry>, String> {
+    fn advance(&mut self) -> Result<Option<Entry>> {
         let next = self.entries.next().transpose().map_err(|error| unreadable(&self.path, &error))?;
         Ok(std::mem::replace(&mut self.next, next))
     }
 }
 
-fn unreadable(path: &Path, why: &impl std::fmt::Display) -> String {
-    format!("cannot read the backup {}: {why}", path.display())
+fn unreadable(path: &Path, why: &impl std::fmt::Display) -> Error {
+    anyhow!("cannot read the backup {}: {why}", path.display())
 }
 
 /// Fails unless `backup` exists, and `output` replaces none of its files.
-pub fn check_paths(backup: &Path, output: &Path) -> Result<(), String> {
+pub fn check_paths(backup: &Path, output: &Path) -> Result<()> {
     let dir = backup.canonicalize().map_err(|error| unreadable(backup, &error))?;
     if output.canonicalize().is_ok_and(|output| output.starts_with(dir)) {
-        return Err(format!("{} is inside the backup; write the export elsewhere", output.display()));
+        bail!("{} is inside the backup; write the export elsewhere", output.display());
     }
     Ok(())
 }
 
 impl MergedBackup {
-    pub fn open(dirs: &[PathBuf]) -> Result<Self, String> {
+    pub fn open(dirs: &[PathBuf]) -> Result<Self> {
         let mut merged: Option<(String, Cluster)> = None;
         let mut nodes = BTreeSet::new();
         let mut replicas = Vec::new();
@@ -75,21 +76,17 @@ impl MergedBackup {
                 .ok_or_else(|| unreadable(&path, &"it has no identity or no cluster state"))?;
             let (name, state) = merged.get_or_insert_with(|| (owner.cluster.clone(), cluster.clone()));
             if *name != owner.cluster || !state.is_same_cluster(&cluster) {
-                return Err(format!("{} is from another cluster than the other backups", path.display()));
+                bail!("{} is from another cluster than the other backups", path.display());
             }
             if !nodes.insert(NodeId::from_name(&owner.node)) {
-                return Err(format!(
-                    "{} is a second backup of {}; give one for each member",
-                    path.display(),
-                    owner.node
-                ));
+                bail!("{} is a second backup of {}; give one for each member", path.display(), owner.node);
             }
             state.merge(&cluster);
             let new_folder = &mut || Ok(scratch.push_mut(tempfile::tempdir()?).path().join("engine"));
             let entries = Store::read_backup(&path, new_folder).map_err(|error| unreadable(&path, &error))?;
             replicas.push_mut(Replica { path, entries: Box::new(entries), next: None }).advance()?;
         }
-        let (cluster_name, cluster) = merged.ok_or("no backup was given")?;
+        let (cluster_name, cluster) = merged.context("no backup was given")?;
         let mut defaults =
             EffectiveProps { n: cluster.n, ..Config::new(NodeId(0), cluster.ring.clone()).effective_props() };
         if Manifest::read(&dirs[0])?.is_some_and(|manifest| manifest.riak_defaults) {
@@ -113,11 +110,11 @@ impl MergedBackup {
     }
 
     /// Returns the next key in token order. It may have been deleted.
-    pub fn next(&mut self) -> Result<Option<(Key, Siblings)>, String> {
+    pub fn next(&mut self) -> Result<Option<(Key, Siblings)>> {
         let heads = self.replicas.iter().filter_map(|replica| replica.next.as_ref());
         let Some(first) = heads.map(|(disk_key, _)| disk_key).min().cloned() else { return Ok(None) };
         let key = cartwheel_wire::decode_key(&first)
-            .map_err(|error| format!("the backup has an invalid key: {error}"))?;
+            .map_err(|error| anyhow!("the backup has an invalid key: {error}"))?;
         let policy = self.cluster.effective_props(&key, &self.defaults).policy;
         let mut state = Siblings::default();
         for replica in &mut self.replicas {

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
 
-use bytes::Bytes;
+use anyhow::{Result, anyhow};
 use cartwheel_http::Version;
 use cartwheel_node::data::UserBytes;
 use http::Method;
@@ -28,7 +28,7 @@ pub struct Args {
     r: Option<String>,
 }
 
-pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -> Result<ExitCode, String> {
+pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -> Result<ExitCode> {
     let target = &target.find(client).await;
     let query = query("r", r.as_deref());
     let read = async || {
@@ -36,7 +36,7 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
         if let Some(vtag) = vtag {
             object.versions.retain(|version| vtag_of(version) == vtag && !is_deleted(version));
         }
-        Ok::<_, String>(object)
+        anyhow::Ok(object)
     };
     let mut object = read().await?;
     if let (Some(kind), 1) = (object.datatype(), object.versions.len()) {
@@ -79,7 +79,7 @@ pub async fn read_data_type(
     client: &Client,
     target: &Target,
     query: &str,
-) -> Result<Option<(Value, Option<u8>)>, String> {
+) -> Result<Option<(Value, Option<u8>)>> {
     let path = target.data_type_path() + query;
     let response = client.send_empty(Method::GET, &path).await?;
     match serde_json::from_slice::<Value>(response.body()) {
@@ -95,7 +95,7 @@ pub async fn read_data_type(
 
 /// Writes the raw bytes to a file or pipe, but escapes them for a terminal, which could interpret them as
 /// control sequences.
-fn print_value(value: &[u8]) -> Result<(), String> {
+fn print_value(value: &[u8]) -> Result<()> {
     let mut out = io::stdout().lock();
     let written = if out.is_terminal() {
         writeln!(out, "{:#}", UserBytes::from(value.strip_suffix(b"\n").unwrap_or(value)))
@@ -104,7 +104,7 @@ fn print_value(value: &[u8]) -> Result<(), String> {
     };
     match written.and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            Err(format!("cannot write the value: {error}"))
+            Err(anyhow!("cannot write the value: {error}"))
         }
         _ => Ok(()),
     }

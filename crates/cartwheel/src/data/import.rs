@@ -9,9 +9,10 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::{Error, Result, anyhow};
 use cartwheel_node::data::{
-    ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, PropsLine, ReplaceOutcome, ReplaceRequest,
-    UserBytes, Window,
+    ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, ReplaceOutcome, ReplaceRequest, UserBytes,
+    Window,
 };
 use indicatif::ProgressBar;
 use serde::Serialize;
@@ -68,12 +69,12 @@ pub struct Args {
 }
 
 enum Stop {
-    BadInput(String),
-    Failed(String),
+    BadInput(Error),
+    Failed(Error),
 }
 
-impl From<String> for Stop {
-    fn from(why: String) -> Self {
+impl From<Error> for Stop {
+    fn from(why: Error) -> Self {
         Self::Failed(why)
     }
 }
@@ -85,7 +86,7 @@ enum File {
 
 impl File {
     async fn open(client: &Client, args: &Args, mut input: Input) -> Result<Self, Stop> {
-        let refuse = |why: &str| Err(Stop::BadInput(why.into()));
+        let refuse = |why: &str| Err(Stop::BadInput(anyhow!("{why}")));
         if args.since > args.until {
             return refuse("--since is later than --until");
         }
@@ -118,7 +119,7 @@ impl File {
         }
     }
 
-    fn next(&mut self) -> Result<Option<Line>, String> {
+    fn next(&mut self) -> Result<Option<Line>> {
         match self {
             Self::Export(reader) => reader.next(),
             Self::Plain(reader) => Ok(reader.next()?.map(Line::Key)),
@@ -142,7 +143,7 @@ struct Import<'a> {
     summary: &'a mut Summary,
 }
 
-pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode, String> {
+pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode> {
     let mut summary = Summary::default();
     let (status, error) = match import(client, args, input, json, &mut summary).await {
         Ok(()) => (u8::from(summary.replacing.as_ref().is_some_and(|replacing| replacing.failed > 0)), None),
@@ -273,8 +274,8 @@ impl Import<'_> {
                 .try_for_each(|(line, outcome)| self.count_replaced(line, outcome))
         };
         if let Some(&number) = numbers.get(self.summary.keys() - counted_before) {
-            accepted.map_err(|why| Stop::BadInput(self.file.input().error_at(number, &why)))?;
-            return Err(format!("{} returned no result for line {number}", self.client).into());
+            accepted.map_err(|why| Stop::BadInput(self.file.input().error_at(number, why)))?;
+            return Err(anyhow!("{} returned no result for line {number}", self.client).into());
         }
         self.batch_bytes = 0;
         if !self.args.rollback {
@@ -290,12 +291,12 @@ impl Import<'_> {
         what: &str,
         request: &impl Serialize,
         line: u64,
-    ) -> Result<Vec<T>, String> {
+    ) -> Result<Vec<T>> {
         let outcomes = self.client.post_repeatable(&format!("/cartwheel/data/{what}"), request).await;
-        outcomes.map_err(|why| format!("{why}; stopped at line {line}"))
+        outcomes.map_err(|why| anyhow!("{why}; stopped at line {line}"))
     }
 
-    fn count_replaced(&mut self, line: KeyLine, outcome: ReplaceOutcome) -> Result<(), String> {
+    fn count_replaced(&mut self, line: KeyLine, outcome: ReplaceOutcome) -> Result<()> {
         if let Some(name) = self.summary.add_replaced(&outcome)? {
             let reason = if let ReplaceOutcome::Failed(why) = outcome { Some(why) } else { None };
             self.list(ListedKey {
@@ -309,7 +310,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    async fn list_keys_not_in_file(&mut self) -> Result<(), String> {
+    async fn list_keys_not_in_file(&mut self) -> Result<()> {
         self.bar.set_message("looking for keys that the file lacks");
         if let File::Export(reader) = &self.file
             && let Some(scope) = &reader.scope

@@ -1,10 +1,12 @@
 //! The file or pipe that `cartwheel import` reads.
 
+use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Chain, Cursor, IsTerminal, Read};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::data::LINE_BYTES_MAX;
 
 use super::export_file::is_standard_stream;
@@ -26,16 +28,16 @@ pub struct Input {
 }
 
 impl Input {
-    pub fn open(path: &Path) -> Result<Self, String> {
+    pub fn open(path: &Path) -> Result<Self> {
         let (file, name) = if is_standard_stream(path) {
             if io::stdin().is_terminal() {
-                return Err("specify a file, or pipe an export into `-`".into());
+                bail!("specify a file, or pipe an export into `-`");
             }
             (io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".to_owned())
         } else {
             (File::open(path), path.display().to_string())
         };
-        let file = file.map_err(|error| format!("{name}: cannot read: {error}"))?;
+        let file = file.map_err(|error| anyhow!("{name}: cannot read: {error}"))?;
         let size = file.metadata().ok().filter(std::fs::Metadata::is_file).map(|found| found.len());
         let bytes = Cursor::default().chain(BufReader::new(file));
         Ok(Self { bytes, path: path.to_owned(), name, size, bytes_read: 0, line: 0 })
@@ -43,15 +45,15 @@ impl Input {
 
     /// Checks the start of the file, and returns its format unless the user has `stated` one. `is_plain` is
     /// whether the user has given options for plain data.
-    pub fn detect_format(&mut self, stated: Option<Format>, is_plain: bool) -> Result<Format, String> {
+    pub fn detect_format(&mut self, stated: Option<Format>, is_plain: bool) -> Result<Format> {
         let (ahead, rest) = self.bytes.get_mut();
         let ahead = ahead.get_mut();
         let mut rest = rest.take(START_BYTES_MAX);
         while trimmed(ahead).is_empty() {
             match rest.read_until(b'\n', ahead) {
-                Ok(0) => return Err(format!("{} is empty", self.name)),
+                Ok(0) => bail!("{} is empty", self.name),
                 Ok(_) => {}
-                Err(error) => return Err(format!("{}: cannot read: {error}", self.name)),
+                Err(error) => bail!("{}: cannot read: {error}", self.name),
             }
         }
         let start = trimmed(ahead);
@@ -94,17 +96,17 @@ impl Input {
     }
 
     /// Returns the next line that is not blank.
-    pub fn next_line(&mut self) -> Result<Option<Vec<u8>>, String> {
+    pub fn next_line(&mut self) -> Result<Option<Vec<u8>>> {
         loop {
             let mut bytes = Vec::new();
             let read = self.bytes.by_ref().take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut bytes);
-            if read.map_err(|error| format!("cannot read: {error}"))? == 0 {
+            if read.map_err(|error| anyhow!("cannot read: {error}"))? == 0 {
                 return Ok(None);
             }
             self.line += 1;
             self.bytes_read += bytes.len() as u64;
             if bytes.len() == LINE_BYTES_MAX {
-                return Err(format!("the line is too long: the limit is {LINE_BYTES_MAX} bytes"));
+                bail!("the line is too long: the limit is {LINE_BYTES_MAX} bytes");
             }
             if !trimmed(&bytes).is_empty() {
                 return Ok(Some(trimmed(&bytes).to_vec()));
@@ -113,25 +115,25 @@ impl Input {
     }
 
     /// Calls `open` with a path that can be read several times. A pipe is copied to a temporary file for that.
-    pub fn reopen<T>(&mut self, open: impl FnOnce(&Path) -> Result<T, String>) -> Result<T, String> {
+    pub fn reopen<T>(&mut self, open: impl FnOnce(&Path) -> Result<T>) -> Result<T> {
         let opened = if self.size.is_some() && !is_standard_stream(&self.path) {
             open(&self.path)
         } else {
             let copy = tempfile::NamedTempFile::new()
                 .and_then(|mut copy| io::copy(&mut self.bytes, &mut copy).and(Ok(copy)));
-            copy.map_err(|error| format!("cannot make a temporary copy: {error}"))
+            copy.map_err(|error| anyhow!("cannot make a temporary copy: {error}"))
                 .and_then(|copy| open(copy.path()))
         };
-        opened.map_err(|why| format!("{}: {why}", self.name))
+        opened.map_err(|why| anyhow!("{}: {why}", self.name))
     }
 
     /// Returns a message about the last line that was read.
-    pub fn error(&self, why: &str) -> String {
+    pub fn error(&self, why: impl Display) -> Error {
         self.error_at(self.line, why)
     }
 
-    pub fn error_at(&self, line: u64, why: &str) -> String {
-        format!("{}, line {line}: {why}", self.name)
+    pub fn error_at(&self, line: u64, why: impl Display) -> Error {
+        anyhow!("{}, line {line}: {why}", self.name)
     }
 }
 
@@ -139,12 +141,12 @@ fn trimmed(line: &[u8]) -> &[u8] {
     line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii()
 }
 
-pub fn json_error(error: &serde_json::Error) -> String {
+pub fn json_error(error: &serde_json::Error) -> Error {
     if error.is_eof() {
-        "incomplete JSON: the line was truncated or split across several lines".to_owned()
+        anyhow!("incomplete JSON: the line was truncated or split across several lines")
     } else if error.is_data() {
-        "expected a JSON object".to_owned()
+        anyhow!("expected a JSON object")
     } else {
-        format!("invalid JSON at column {}", error.column())
+        anyhow!("invalid JSON at column {}", error.column())
     }
 }

@@ -8,13 +8,14 @@ use std::ffi::OsString;
 use std::fmt;
 use std::os::unix::ffi::OsStringExt;
 
+use anyhow::{Error, Result};
 use cartwheel_node::data::{Page, PageRequest, PropsLine, UserBytes};
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use http::Method;
 use serde_json::json;
 
 use crate::common::client::Client;
-use crate::common::output::{as_text, print_progress, warn};
+use crate::common::output::{as_text, warn};
 
 #[derive(Clone, clap::Args)]
 pub struct NameArgs {
@@ -108,7 +109,7 @@ impl NameArgs {
 }
 
 /// Chooses among the interpretations of a name. The first is the literal one, which wins in case of doubt.
-pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<Presence, String>) -> T {
+pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<Presence>) -> T {
     let search = async {
         // The literal interpretation is checked last, because a query for an unknown type returns without
         // running a listing.
@@ -120,7 +121,7 @@ pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<
         }
         Ok(0)
     };
-    let index = search.await.unwrap_or_else(|why: String| {
+    let index = search.await.unwrap_or_else(|why: Error| {
         warn(&format!("taking the name literally because the lookup failed: {why}"));
         0
     });
@@ -128,7 +129,7 @@ pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<
 }
 
 /// Checks whether a listing is non-empty. `what` is `keys` or `buckets`.
-pub async fn listed(client: &Client, what: &str, request: &PageRequest) -> Result<Presence, String> {
+pub async fn listed(client: &Client, what: &str, request: &PageRequest) -> Result<Presence> {
     let path = format!("/cartwheel/data/{what}");
     let body = json!(request).to_string();
     let response = client.send(Method::POST, &path, body.into()).await?;
@@ -158,7 +159,7 @@ impl Bucket {
     }
 
     /// A bucket exists if it has keys or properties. Only administrators can list the latter.
-    pub async fn presence(&self, client: &Client) -> Result<Presence, String> {
+    pub async fn presence(&self, client: &Client) -> Result<Presence> {
         let found = listed(client, "keys", &self.request()).await?;
         if found != Presence::Absent {
             return Ok(found);

@@ -1,5 +1,6 @@
 //! Single-key reads. They use the Riak HTTP API, so that only Riak's permissions are required.
 
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use cartwheel_http::{Version, versions};
 use cartwheel_node::data::UserBytes;
@@ -106,7 +107,7 @@ impl KeyArgs {
         if let Some(typed) = self.names.buckets(&self.bucket).pop()
             && typed.bucket_type != bucket.bucket_type
             && matches!(typed.presence(client).await, Ok(Presence::Absent | Presence::Present))
-            && bucket.presence(client).await == Ok(Presence::Absent)
+            && matches!(bucket.presence(client).await, Ok(Presence::Absent))
         {
             warn(&format!(
                 "this creates {}; --names printed selects {}",
@@ -149,14 +150,14 @@ impl Target {
         fields
     }
 
-    pub async fn read(&self, client: &Client, query: &str) -> Result<Object, String> {
+    pub async fn read(&self, client: &Client, query: &str) -> Result<Object> {
         Object::of(client, &self.send_get(client, query).await?)
     }
 
     /// Reads the versions that a delete must replace. A delete is a write, so one replica suffices if R nodes
     /// are unreachable. Returns `None` if the node does not return the key, for example because the user only
     /// has permission to delete.
-    pub async fn read_for_delete(&self, client: &Client) -> Result<Option<Object>, String> {
+    pub async fn read_for_delete(&self, client: &Client) -> Result<Option<Object>> {
         let mut response = self.send_get(client, "?fill=never").await?;
         if response.status() == 503 && ErrorCode::of_response(&response) == ErrorCode::QuorumUnmet {
             response = self.send_get(client, "?fill=never&r=1&notfound_ok=false").await?;
@@ -168,7 +169,7 @@ impl Target {
     }
 
     /// A tombstone counts as present, so that a repeated delete does not resolve to a different key.
-    async fn presence(&self, client: &Client) -> Result<Presence, String> {
+    async fn presence(&self, client: &Client) -> Result<Presence> {
         let response = self.send_get(client, "?fill=never").await?;
         Ok(match response.status().as_u16() {
             403 => Presence::Hidden,
@@ -177,7 +178,7 @@ impl Target {
         })
     }
 
-    async fn send_get(&self, client: &Client, query: &str) -> Result<Response<Bytes>, String> {
+    async fn send_get(&self, client: &Client, query: &str) -> Result<Response<Bytes>> {
         let accept = [("accept", "multipart/mixed, */*;q=0.5"), ("accept-encoding", "*")];
         Ok(client.send_with(Method::GET, &(self.path("keys") + query), &accept, Bytes::new()).await?)
     }
@@ -193,12 +194,12 @@ pub fn is_not_found(response: &Response<Bytes>) -> bool {
 }
 
 impl Object {
-    fn of(client: &Client, response: &Response<Bytes>) -> Result<Self, String> {
+    fn of(client: &Client, response: &Response<Bytes>) -> Result<Self> {
         if !matches!(response.status().as_u16(), 200 | 300) && !is_not_found(response) {
             return Err(client.failure_of_riak(response));
         }
         let vclock = header(response.headers(), "x-riak-vclock").map(str::to_owned);
-        let versions = versions(response).map_err(|why| format!("{client}: {why}"))?;
+        let versions = versions(response).map_err(|why| anyhow!("{client}: {why}"))?;
         Ok(Self { vclock, versions, homes: homes(response) })
     }
 

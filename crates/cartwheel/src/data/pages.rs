@@ -1,6 +1,7 @@
 //! Paginated requests, so that neither side holds more than one page in memory.
 
-use cartwheel_node::data::{Page, PageRequest, PropsLine, UserBytes};
+use anyhow::Result;
+use cartwheel_node::data::{Page, PageRequest, UserBytes};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +21,7 @@ impl<'a> Pages<'a> {
         Self { client, path: format!("/cartwheel/data/{what}"), request: Some(request) }
     }
 
-    pub async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, String> {
+    pub async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>> {
         let Some(request) = self.request.take() else { return Ok(None) };
         let Page { found, next } = self.client.post_repeatable(&self.path, &request).await?;
         self.request = next.map(|after| PageRequest { after: Some(after), ..request });
@@ -54,7 +55,7 @@ impl Scope {
 }
 
 /// Returns the cluster's buckets within `scope`.
-pub async fn buckets(client: &Client, scope: &Scope) -> Result<Vec<Bucket>, String> {
+pub async fn buckets(client: &Client, scope: &Scope) -> Result<Vec<Bucket>> {
     if let Some(bucket) = scope.only_bucket() {
         return Ok(vec![bucket]);
     }

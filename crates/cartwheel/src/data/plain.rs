@@ -2,6 +2,7 @@
 
 mod reader;
 
+use anyhow::{Context, Result, anyhow};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use cartwheel_core::datatype::{DataType, Kind, Mutation};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
@@ -42,13 +43,13 @@ struct Row {
 }
 
 /// Returns the lines for the values of a key.
-pub fn lines(key: &Key, state: &Siblings, format: Format) -> Result<Vec<u8>, String> {
+pub fn lines(key: &Key, state: &Siblings, format: Format) -> Result<Vec<u8>> {
     let versions = shown(Answer::new(state, Policy::KeepSiblings, None, Vec::new()));
     let mut lines = Vec::new();
     for version in &versions {
         let (value, content_type, datatype) = match &version.value {
             Value::Data(data) => {
-                let content = Content::from_data(data).map_err(|error| format!("{key}: {error}"))?;
+                let content = Content::from_data(data).map_err(|error| anyhow!("{key}: {error}"))?;
                 (content.value.into(), content.content_type.map(Vec::from), None)
             }
             Value::DataType(value) => (json::encode_plain(value).into(), None, Some(value.kind())),
@@ -115,7 +116,7 @@ impl Row {
     }
 
     /// Wraps the value in a version. Its dot only tells it from its siblings, and is never stored.
-    fn into_version(self, sibling: u64) -> Result<Version, String> {
+    fn into_version(self, sibling: u64) -> Result<Version> {
         let dot = Dot {
             actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 },
             counter: sibling + 1,
@@ -129,10 +130,11 @@ impl Row {
             }
             .to_value(),
             Some(kind) => {
-                let op = json::decode_plain(kind, &self.value)
-                    .ok_or_else(|| format!("expected a {} as `cartwheel get` prints it", kind_name(kind)))?;
+                let op = json::decode_plain(kind, &self.value).with_context(|| {
+                    format!("expected a {} as `cartwheel get` prints it", kind_name(kind))
+                })?;
                 let mut value = DataType::new(kind);
-                value.apply(&Mutation { op, context: None }, dot, request).map_err(|why| why.to_string())?;
+                value.apply(&Mutation { op, context: None }, dot, request).map_err(|why| anyhow!("{why}"))?;
                 Value::DataType(value.into())
             }
         };

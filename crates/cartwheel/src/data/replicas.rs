@@ -1,17 +1,13 @@
 //! `cartwheel object` shows a key on each of its replicas.
 
-use std::process::ExitCode;
-
-use cartwheel_node::data::UserBytes;
+use anyhow::Result;
 use cartwheel_node::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
-use super::names::name;
 use super::object::KeyArgs;
 use crate::common::output::{CommandResult, print_line, success_if, to_json};
 use crate::common::table::Table;
 use crate::common::{access, client};
-use crate::data::names::NameArgs;
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -35,10 +31,7 @@ pub fn run(args: &Args) -> CommandResult {
 
 /// Returns the report for the first interpretation of the names that has versions. Avoids gets, which would
 /// trigger read repair.
-async fn find(
-    node: &client::Client,
-    KeyArgs { bucket, name, names }: &KeyArgs,
-) -> Result<ObjectReport, String> {
+async fn find(node: &client::Client, KeyArgs { bucket, name, names }: &KeyArgs) -> Result<ObjectReport> {
     let mut first = None;
     for bucket in names.buckets(bucket) {
         for key in names.meanings(name) {

@@ -8,6 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::{Error, Result, anyhow, bail};
 use bytes::Bytes;
 use cartwheel_riak::ErrorCode;
 use http::{HeaderName, HeaderValue, Method};
@@ -94,7 +95,7 @@ fn index_entry(text: &str) -> Result<(String, String), &'static str> {
 }
 
 impl PutArgs {
-    pub fn value(&self) -> Result<Bytes, String> {
+    pub fn value(&self) -> Result<Bytes> {
         let Some(path) = &self.file else {
             return Ok(Bytes::copy_from_slice(self.value.as_deref().unwrap_or_default().as_bytes()));
         };
@@ -104,26 +105,26 @@ impl PutArgs {
         } else {
             File::open(path).and_then(|file| file.take(VALUE_BYTES_MAX + 1).read_to_end(&mut value))
         };
-        match read.map_err(|error| format!("{}: cannot read: {error}", path.display()))? as u64 {
+        match read.map_err(|error| anyhow!("{}: cannot read: {error}", path.display()))? as u64 {
             ..=VALUE_BYTES_MAX => Ok(value.into()),
-            _ => Err(format!("{}: value is too large: the limit is {VALUE_BYTES_MAX} bytes", path.display())),
+            _ => Err(anyhow!("{}: value is too large: the limit is {VALUE_BYTES_MAX} bytes", path.display())),
         }
     }
 }
 
-pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> Result<ExitCode, String> {
+pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> Result<ExitCode> {
     let PutArgs { target, options: WriteArgs { vclock, w }, .. } = args;
     let target = &target.find_for_write(client).await;
     args.target.warn_of_new_lookalike(client, target).await;
     let mut vclock = vclock.clone();
     let mut replaced = None;
     let mut datatype =
-        datatype_of_bucket(client, target).await.map_err(|why| format!("{why}; nothing was written"))?;
+        datatype_of_bucket(client, target).await.map_err(|why| anyhow!("{why}; nothing was written"))?;
     if vclock.is_none() && !args.blind {
         let found =
-            target.read(client, "?fill=never").await.map_err(|why| format!("{why}; nothing was written"))?;
+            target.read(client, "?fill=never").await.map_err(|why| anyhow!("{why}; nothing was written"))?;
         if let (None, Some(kind)) = (&datatype, found.datatype())
-            && read_data_type(client, target, "?fill=never").await != Ok(None)
+            && !matches!(read_data_type(client, target, "?fill=never").await, Ok(None))
         {
             datatype = Some(kind.to_owned());
         }
@@ -132,9 +133,7 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     }
     if let Some(kind) = datatype {
         let path = target.data_type_path();
-        return Err(format!(
-            "{target} is a {kind} and cannot hold a plain value; POST an update to {client}{path}"
-        ));
+        bail!("{target} is a {kind} and cannot hold a plain value; POST an update to {client}{path}");
     }
     let indexes = args.index.iter().map(|(name, term)| (format!("x-riak-index-{name}"), term));
     let meta = args.meta.iter().map(|(name, value)| (format!("x-riak-meta-{name}"), value));
@@ -161,7 +160,7 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
 }
 
 /// Returns the bucket's data type, or `None` if it has none or the user may not read its properties.
-async fn datatype_of_bucket(client: &Client, target: &Target) -> Result<Option<String>, String> {
+async fn datatype_of_bucket(client: &Client, target: &Target) -> Result<Option<String>> {
     if !target.is_typed() {
         return Ok(None);
     }
@@ -170,12 +169,12 @@ async fn datatype_of_bucket(client: &Client, target: &Target) -> Result<Option<S
     Ok(shown["props"]["datatype"].as_str().map(str::to_owned))
 }
 
-pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<ExitCode, String> {
+pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<ExitCode> {
     let DeleteArgs { target, options: WriteArgs { vclock, w } } = args;
     let target = &target.find_for_write(client).await;
     let found = match vclock {
         Some(_) => None,
-        None => target.read_for_delete(client).await.map_err(|why| format!("{why}; nothing was deleted"))?,
+        None => target.read_for_delete(client).await.map_err(|why| anyhow!("{why}; nothing was deleted"))?,
     };
     let is_deleted = match found {
         Some(found) if found.versions.is_empty() => false,
@@ -199,7 +198,7 @@ async fn send_delete(
     target: &Target,
     w: Option<&str>,
     vclock: Option<&str>,
-) -> Result<bool, String> {
+) -> Result<bool> {
     let headers = Vec::from_iter(vclock.map(|vclock| ("x-riak-vclock", vclock)));
     let path = target.path("keys") + &query("w", w);
     let response =
@@ -210,14 +209,14 @@ async fn send_delete(
     Ok(response.status().is_success())
 }
 
-fn unanswered(failure: NoResponse) -> String {
+fn unanswered(failure: NoResponse) -> Error {
     with_doubt(failure.is_sent, failure.into())
 }
 
-fn failure(client: &Client, response: &http::Response<Bytes>) -> String {
+fn failure(client: &Client, response: &http::Response<Bytes>) -> Error {
     with_doubt(ErrorCode::of_response(response).may_be_done(), client.failure_of_riak(response))
 }
 
-fn with_doubt(may_be_applied: bool, why: String) -> String {
-    if may_be_applied { format!("{why}; the write may still take effect") } else { why }
+fn with_doubt(may_be_applied: bool, why: Error) -> Error {
+    if may_be_applied { anyhow!("{why}; the write may still take effect") } else { why }
 }

@@ -8,6 +8,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::{Result, anyhow};
 use serde_json::json;
 
 use self::catalog::Catalog;
@@ -73,14 +74,14 @@ enum Location {
 }
 
 impl Location {
-    fn of(place: &Place, access: &crate::common::access::Args) -> Result<Self, String> {
+    fn of(place: &Place, access: &crate::common::access::Args) -> Result<Self> {
         match &place.dir {
             Some(dir) => Catalog::of_folder(dir).map(Self::Folder),
             None => access.client().map(Self::Nodes),
         }
     }
 
-    async fn catalog(self) -> Result<Catalog, String> {
+    async fn catalog(self) -> Result<Catalog> {
         match self {
             Self::Folder(catalog) => Ok(catalog),
             Self::Nodes(client) => Catalog::of_nodes(&client).await,
@@ -109,15 +110,15 @@ pub fn run(command: &Command) -> CommandResult {
     }
 }
 
-async fn list(location: Location, json: bool) -> Result<ExitCode, String> {
+async fn list(location: Location, json: bool) -> Result<ExitCode> {
     let catalog = location.catalog().await?;
     let status = print_result(json, &catalog.backups, |_| catalog.table());
     catalog.check_all_responded().and(status)
 }
 
-async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitCode, String> {
+async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitCode> {
     let catalog = location.catalog().await?;
-    catalog.check_all_responded().map_err(|why| format!("nothing was deleted, because {why}"))?;
+    catalog.check_all_responded().map_err(|why| anyhow!("nothing was deleted, because {why}"))?;
     let obsolete = catalog.obsolete(args.keep.get());
     if !args.dry_run {
         catalog.delete(&obsolete).await?;

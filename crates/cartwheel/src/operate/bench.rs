@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::{Result, anyhow, bail};
 use cartwheel_load::{Error, Event, Figure, Loop, Plan, Popularity, Sizes, Target, Workload};
 use clap::value_parser;
 use humantime::parse_duration;
@@ -146,7 +147,7 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(ExitCode::SUCCESS)
 }
 
-fn measure(args: &Args) -> Result<Outcome, String> {
+fn measure(args: &Args) -> Result<Outcome> {
     let plan = plan(args)?;
     args.plot.as_deref().map_or(Ok(()), check_writable)?;
     warn_if_slow();
@@ -161,16 +162,18 @@ fn measure(args: &Args) -> Result<Outcome, String> {
                 failed_share: comparison.a.failed_share().max(comparison.b.failed_share()),
             })
         }
-        _ => cartwheel_load::run(&target(args)?, &plan, &watch).map(|(report, figure)| Outcome {
-            text: if args.json { to_json(&report) } else { report.to_string() },
-            figure,
-            failed_share: report.failed_share(),
-        }),
+        _ => cartwheel_load::run(&target(args).map_err(anyhow::Error::msg)?, &plan, &watch).map(
+            |(report, figure)| Outcome {
+                text: if args.json { to_json(&report) } else { report.to_string() },
+                figure,
+                failed_share: report.failed_share(),
+            },
+        ),
     };
     bar.finish_and_clear();
     results.map_err(|error| match error {
-        Error::NoNodeAnswers(_) => format!("{error}; `cartwheel dev` starts a local cluster"),
-        _ => error.to_string(),
+        Error::NoNodeAnswers(_) => anyhow!("{error}; `cartwheel dev` starts a local cluster"),
+        _ => error.into(),
     })
 }
 
@@ -183,10 +186,10 @@ fn target(args: &Args) -> Result<Target, String> {
     }
 }
 
-fn plan(args: &Args) -> Result<Plan, String> {
+fn plan(args: &Args) -> Result<Plan> {
     let Args { requests, pace, .. } = args;
     if pace.duration.is_zero() || pace.timeout.is_zero() {
-        return Err("--duration and --timeout must be greater than zero".to_owned());
+        bail!("--duration and --timeout must be greater than zero");
     }
     Ok(Plan {
         popularity: requests.keys.unwrap_or(requests.workload.popularity),
@@ -224,12 +227,12 @@ fn show_event(bar: &ProgressBar, last_tenth: &Cell<u32>, event: Event) {
 }
 
 /// Validates an output path before the run, so that a typo does not lose the results.
-fn check_writable(file: &Path) -> Result<(), String> {
+fn check_writable(file: &Path) -> Result<()> {
     files::check_format(file, "svg")?;
     if files::directory(file).is_dir() && !file.is_dir() {
         return Ok(());
     }
-    Err(format!("{}: cannot write a file at this path", file.display()))
+    Err(anyhow!("{}: cannot write a file at this path", file.display()))
 }
 
 fn url_safe_name(text: &str) -> Result<String, String> {

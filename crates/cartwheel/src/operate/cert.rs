@@ -10,6 +10,8 @@ mod verify;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::anyhow;
+
 pub use self::authority::Authority;
 use crate::common::output::{CommandResult, print_line};
 
@@ -72,7 +74,7 @@ pub fn run(command: Command) -> CommandResult {
         Command::Node { name, hosts, files } => issue(&name, Some(&hosts), &files),
         Command::Client { name, files } => issue(&name, None, &files),
     };
-    let written = written.map_err(|why| format!("cert: {why}"))?;
+    let written = written.map_err(|why| anyhow!("cert: {why}"))?;
     written.iter().for_each(|file| print_line(&file.display()));
     Ok(ExitCode::SUCCESS)
 }

@@ -12,6 +12,7 @@ mod warnings;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::{Context, Result, bail};
 use cartwheel_node::{
     AdminAnswer, BackupReport, BackupRequest, CancelRequest, ChangeKind, ChangeReport, CommitRequest,
     RaiseRequest,
@@ -169,7 +170,7 @@ struct Share {
 
 pub fn run(args: Args) -> CommandResult {
     if let Command::Set { share: Share { weight: None, zone: None }, .. } = args.command {
-        return Err("cluster set: nothing to set; specify --weight, --zone or both".into());
+        bail!("cluster set: nothing to set; specify --weight, --zone or both");
     }
     if let Command::Ready
     | Command::Scrub
@@ -186,7 +187,7 @@ pub fn run(args: Args) -> CommandResult {
     Ok(client::run_command(run_command(args, client)))
 }
 
-async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Result<ExitCode, String> {
+async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Result<ExitCode> {
     let change = ChangeReport::new;
     let change = match command {
         Command::Status => return status::run(&client, json).await,
@@ -253,26 +254,21 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
     stage(&client, json, &change).await
 }
 
-pub async fn stage(client: &Client, json: bool, change: &ChangeReport) -> Result<ExitCode, String> {
+pub async fn stage(client: &Client, json: bool, change: &ChangeReport) -> Result<ExitCode> {
     print_staged(client, json, &client.post("/cartwheel/cluster/stage", change).await?).await
 }
 
-pub async fn print_staged(client: &Client, json: bool, response: &AdminAnswer) -> Result<ExitCode, String> {
+pub async fn print_staged(client: &Client, json: bool, response: &AdminAnswer) -> Result<ExitCode> {
     let warnings = warnings::of_changes(client, &response.staged).await?;
     print_result(json, response, |response| show::admin_response(response, &warnings))
 }
 
 /// Prints the plan and then commits exactly that plan. Fails if it is not the `expected` one.
-async fn commit(
-    client: &Client,
-    json: bool,
-    expected: Option<String>,
-    force: bool,
-) -> Result<ExitCode, String> {
-    let plan = client.plan().await?.plan.ok_or("no changes are staged")?;
+async fn commit(client: &Client, json: bool, expected: Option<String>, force: bool) -> Result<ExitCode> {
+    let plan = client.plan().await?.plan.context("no changes are staged")?;
     if let Some(expected) = expected.filter(|expected| *expected != plan.plan) {
         let now = plan.plan;
-        return Err(format!("the staged plan is {now}, not {expected}; review it with `plan`"));
+        bail!("the staged plan is {now}, not {expected}; review it with `plan`");
     }
     if !json {
         print_line(&show::plan(&plan, &warnings::of_changes(client, &plan.changes).await?));

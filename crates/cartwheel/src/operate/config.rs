@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Result, anyhow};
 use cartwheel_node::Settings;
 
 use super::serve::{ConfigPath, environment};
@@ -50,10 +51,10 @@ pub fn run(command: &Command) -> CommandResult {
     }
 }
 
-fn check(path: &Path) -> Result<String, String> {
-    let settings = Settings::load_with(path, environment()).map_err(|error| error.to_string())?;
+fn check(path: &Path) -> Result<String> {
+    let settings = Settings::load_with(path, environment())?;
     let path = path.display();
-    cartwheel_node::check_files(&settings).map_err(|error| format!("{path}: {error}"))?;
+    cartwheel_node::check_files(&settings).map_err(|error| anyhow!("{path}: {error}"))?;
     let file = settings.file;
     let node = &file.node;
     let cluster = &file.cluster;

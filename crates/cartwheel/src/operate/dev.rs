@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use anyhow::{Result, anyhow, bail};
 use rustix::process::Signal;
 use tokio::task::JoinSet;
 
@@ -73,7 +74,7 @@ pub fn run(args: Args) -> CommandResult {
     report_replaced();
     warn_if_slow();
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
+    let runtime = runtime.map_err(|error| anyhow!("cannot start: {error}"))?;
     runtime.block_on(cluster(args, &nodes))
 }
 
@@ -89,12 +90,12 @@ fn add(data: &Path) -> CommandResult {
 }
 
 async fn cluster(Args { data: Data { data }, restart, .. }: Args, nodes: &[Node]) -> CommandResult {
-    let stop = stop().map_err(|error| format!("cannot install the signal handlers: {error}"))?;
+    let stop = stop().map_err(|error| anyhow!("cannot install the signal handlers: {error}"))?;
     let mut stop = std::pin::pin!(stop);
     let mut cluster = Cluster { nodes, children: BTreeMap::new(), exits: JoinSet::new() };
     let started = tokio::select! {
         started = cluster.start() => started,
-        () = stop.as_mut() => Err("stopped before all nodes were ready".to_owned()),
+        () = stop.as_mut() => Err(anyhow!("stopped before all nodes were ready")),
     };
     let status = match started {
         Err(why) => report_bad_input(&why),
@@ -138,16 +139,16 @@ struct Cluster<'a> {
 }
 
 impl Cluster<'_> {
-    async fn start(&mut self) -> Result<(), String> {
+    async fn start(&mut self) -> Result<()> {
         for index in 0..self.nodes.len() {
             self.spawn(index)?;
         }
         for (index, node) in self.nodes.iter().enumerate() {
             tokio::select! {
-                ready = child::wait_until_ready(node.http, READY_MAX) => ready.map_err(|why| format!("{} {why}", node.name))?,
+                ready = child::wait_until_ready(node.http, READY_MAX) => ready.map_err(|why| anyhow!("{} {why}", node.name))?,
                 Some(exit) = self.next_exit() => {
                     let node = &self.nodes[exit.index];
-                    return Err(format!("{} {}: {}", node.name, exit.description, node.last_log_line()));
+                    bail!("{} {}: {}", node.name, exit.description, node.last_log_line());
                 }
             }
             if index == 0 {
@@ -159,10 +160,10 @@ impl Cluster<'_> {
     }
 
     /// Starts the node and returns its process ID.
-    fn spawn(&mut self, index: usize) -> Result<u32, String> {
+    fn spawn(&mut self, index: usize) -> Result<u32> {
         let node = &self.nodes[index];
         let child =
-            Child::spawn(index, node, &mut self.exits).map_err(|error| format!("{}: {error}", node.name))?;
+            Child::spawn(index, node, &mut self.exits).map_err(|error| anyhow!("{}: {error}", node.name))?;
         Ok(self.children.entry(index).or_insert(child).pid)
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use anyhow::Result;
 use cartwheel_core::Key;
 use cartwheel_node::{Novelty, Settings};
 
@@ -76,15 +77,14 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
 }
 
 /// Returns the buckets in `old` that match `names`. A name without a type matches buckets of all types.
-fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucket>, String> {
+fn choose(names: &[String], settings: &Settings, old: &Path) -> Result<Vec<Bucket>> {
     let mut present = BTreeSet::new();
     let mut chosen = Vec::new();
     if !names.is_empty() {
         let _bar = spinner("looking for the buckets");
         cartwheel_node::preview_read_back(settings, old, |key, _| {
             present.insert((key.bucket_type().to_vec(), key.bucket().to_vec()));
-        })
-        .map_err(|error| error.to_string())?;
+        })?;
     }
     let matching = |meant: &Bucket| -> Vec<Bucket> {
         let all = present

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::{Result, anyhow};
 use cartwheel_core::membership::base_name;
 use cartwheel_node::{RestoreTarget, Settings};
 
@@ -51,14 +52,14 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
 }
 
 /// Returns the folder of `node` if `dir` is the backup of a cluster, and `dir` otherwise.
-fn part_of(dir: &Path, node: &str) -> Result<PathBuf, String> {
+fn part_of(dir: &Path, node: &str) -> Result<PathBuf> {
     let Some(manifest) = Manifest::read(dir)? else { return Ok(dir.to_owned()) };
     manifest.check_complete(dir)?;
     let names: Vec<String> = manifest.members.into_keys().collect();
     match names.iter().find(|name| *name == node || base_name(name) == node) {
         Some(name) => Ok(member_folder(dir, name)),
         None => {
-            Err(format!("{} has no backup of node {node:?}, only of {}", dir.display(), names.join(", ")))
+            Err(anyhow!("{} has no backup of node {node:?}, only of {}", dir.display(), names.join(", ")))
         }
     }
 }

@@ -1,5 +1,7 @@
 //! `cartwheel security` hashes passwords for a security file.
 
+use anyhow::{anyhow, bail};
+
 use crate::common::output::{CommandResult, print_success};
 
 #[derive(clap::Subcommand)]
@@ -12,10 +14,10 @@ pub fn hash() -> CommandResult {
     let mut line = String::new();
     std::io::stdin()
         .read_line(&mut line)
-        .map_err(|error| format!("security hash: standard input: {error}"))?;
+        .map_err(|error| anyhow!("security hash: standard input: {error}"))?;
     let password = line.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
-        return Err("security hash: no password; expected one line on standard input".into());
+        bail!("security hash: no password; expected one line on standard input");
     }
     print_success(&cartwheel_node::hash_password(password))
 }

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::ExitCode;
 
+use anyhow::{Result, anyhow};
 use cartwheel_node::degraded::{self, Retries};
 use cartwheel_node::{LOG_FILTER, LogFormat, RunError, Settings, StartError};
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -61,7 +62,7 @@ pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
             threads => _ = runtime.worker_threads(threads),
         }
     }
-    let runtime = runtime.enable_all().build().map_err(|error| format!("cannot start: {error}"))?;
+    let runtime = runtime.enable_all().build().map_err(|error| anyhow!("cannot start: {error}"))?;
     Ok(runtime.block_on(serve(settings, stop_with_input)))
 }
 
@@ -115,7 +116,7 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                     Err(RunError::Outdated { seen, number }) => {
                         match quarantine_data(&settings, seen, number) {
                             Ok(()) => continue,
-                            Err(error) => return stopped_with_error(&node, &error),
+                            Err(error) => return stopped_with_error(&node, &error.to_string()),
                         }
                     }
                     Err(RunError::Gone { name, members }) => match cartwheel_node::set_aside(&settings) {
@@ -190,10 +191,10 @@ fn stopped_with_error(node: &str, error: &str) -> ExitCode {
 }
 
 /// Quarantines a stale data directory. On its next start, the node fetches its data from its peers.
-fn quarantine_data(settings: &Settings, seen: u64, number: u64) -> Result<(), String> {
+fn quarantine_data(settings: &Settings, seen: u64, number: u64) -> Result<()> {
     let data = settings.file.data.display();
     let aside = cartwheel_node::set_aside(settings)
-        .map_err(|error| format!("{data} is a stale copy and cannot be quarantined: {error}"))?;
+        .map_err(|error| anyhow!("{data} is a stale copy and cannot be quarantined: {error}"))?;
     let aside = aside.display();
     tracing::warn!(
         "{data} lacks writes that, according to its peers, it had at start {seen}: it is a stale copy, or its disk has lost data. This \

@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
+use anyhow::{Result, anyhow};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::internal::fuzz::{Shard, parse_seeds, parse_shard};
 use cartwheel_sim::internal::{Scenario, swarm};
@@ -55,9 +56,9 @@ pub fn flaw_option(flaw: Option<PlantedBug>) -> String {
 }
 
 /// Rejects a leader-based scenario. `what` is the command or option that requires Cartwheel's own core.
-pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<(), String> {
+pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<()> {
     if scenario.has_leader() {
-        Err(format!("{}: cluster.replication: leader; {what} requires leaderless", scenario.name))
+        Err(anyhow!("{}: cluster.replication: leader; {what} requires leaderless", scenario.name))
     } else {
         Ok(())
     }

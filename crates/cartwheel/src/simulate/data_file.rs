@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Error, Result, anyhow, ensure};
 pub use cartwheel_tables::frame;
 use cartwheel_tables::{csv_file, parquet_file};
 use tempfile::NamedTempFile;
@@ -19,17 +20,17 @@ enum Format {
 }
 
 impl Format {
-    fn of(path: &Path) -> Result<Self, String> {
+    fn of(path: &Path) -> Result<Self> {
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("parquet") => Ok(Self::Parquet),
             Some("csv") => Ok(Self::Csv),
-            _ => Err(format!("{}: unknown file extension; expected .parquet or .csv", path.display())),
+            _ => Err(anyhow!("{}: unknown file extension; expected .parquet or .csv", path.display())),
         }
     }
 }
 
 /// Validates the path before any runs. An existing file is an error unless `force` is set.
-pub fn check(path: &Path, force: bool) -> Result<(), String> {
+pub fn check(path: &Path, force: bool) -> Result<()> {
     Format::of(path)?;
     check_is_not_input(path).map_err(|error| cannot_write(path, &error))?;
     if !force && path.exists() {
@@ -39,13 +40,11 @@ pub fn check(path: &Path, force: bool) -> Result<(), String> {
         return Err(cannot_write(path, &io::ErrorKind::IsADirectory.into()));
     }
     let directory = directory(path);
-    if !directory.is_dir() {
-        return Err(format!("{}: there is no directory {}", path.display(), directory.display()));
-    }
+    ensure!(directory.is_dir(), "{}: there is no directory {}", path.display(), directory.display());
     Ok(())
 }
 
-pub fn write(frame: &Frame, path: &Path, force: bool) -> Result<(), String> {
+pub fn write(frame: &Frame, path: &Path, force: bool) -> Result<()> {
     let mut file = TableFile::create(path, &frame.columns, &frame.metadata)?;
     frame.rows.iter().try_for_each(|row| file.push(row.clone()))?;
     file.finish(force)
@@ -66,7 +65,7 @@ enum Writer {
 }
 
 impl TableFile {
-    pub fn create(path: &Path, columns: &[Column], metadata: &Metadata) -> Result<Self, String> {
+    pub fn create(path: &Path, columns: &[Column], metadata: &Metadata) -> Result<Self> {
         check(path, true)?;
         let format = Format::of(path)?;
         let create = || {
@@ -83,7 +82,7 @@ impl TableFile {
         create().map_err(|error| cannot_write(path, &error))
     }
 
-    pub fn push(&mut self, row: Vec<Cell>) -> Result<(), String> {
+    pub fn push(&mut self, row: Vec<Cell>) -> Result<()> {
         self.rows += 1;
         let written = match &mut self.writer {
             Writer::Parquet(writer) => writer.push(row),
@@ -92,7 +91,7 @@ impl TableFile {
         written.map_err(|error| cannot_write(&self.path, &error))
     }
 
-    pub fn finish(self, force: bool) -> Result<(), String> {
+    pub fn finish(self, force: bool) -> Result<()> {
         let Self { path, file, writer, .. } = self;
         let written = match writer {
             Writer::Parquet(writer) => writer.finish(),
@@ -108,6 +107,6 @@ impl TableFile {
     }
 }
 
-fn already_exists(path: &Path) -> String {
-    format!("{}: the file already exists; use --force to overwrite it", path.display())
+fn already_exists(path: &Path) -> Error {
+    anyhow!("{}: the file already exists; use --force to overwrite it", path.display())
 }

@@ -7,6 +7,7 @@ mod server;
 
 use std::path::PathBuf;
 
+use anyhow::bail;
 use cartwheel_explorer::Explorer;
 use cartwheel_sim::internal::Observers;
 use cartwheel_sim::report::page::Badge;
@@ -72,7 +73,7 @@ pub fn run(args: Args) -> CommandResult {
     }
     refuse_leader(&scenario, "`cartwheel explore`")?;
     if args.save.exists() && !args.save.is_dir() {
-        return Err(format!("--save {}: not a directory", args.save.display()).into());
+        bail!("--save {}: not a directory", args.save.display());
     }
     let listener = server::bind(args.port)?;
     let explorer = open()?;

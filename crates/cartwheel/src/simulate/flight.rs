@@ -9,9 +9,9 @@ mod summary;
 mod time_arg;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use anyhow::{Result, anyhow, bail};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Node;
@@ -27,11 +27,11 @@ use super::record::Trace;
 use crate::common::files::{Readers, fill};
 use crate::common::output::{print_line, print_progress, success_if, to_json};
 
-pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<ExitCode, String> {
-    let found = find(&query.flight).map_err(|error| error.to_string())?;
+pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<ExitCode> {
+    let found = find(&query.flight)?;
     found.unreadable.iter().for_each(|line| print_progress(&format!("note          {line}")));
     if found.boots.is_empty() {
-        return Err("--flight: none of the recordings can be read; see the notes above".into());
+        bail!("--flight: none of the recordings can be read; see the notes above");
     }
     let mut recordings = Recordings::new(found);
     let keys = query.key.as_deref().map(possible_keys).transpose()?.unwrap_or_default();
@@ -41,7 +41,7 @@ pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<E
     let ends_ns = recordings.boots.iter().map(|boot| boot.ends_ns).max().unwrap_or(0);
     if until.is_some_and(|until| until > ends_ns) {
         let end = summary::seconds(ends_ns);
-        return Err(format!("--until: the recordings end at {end}; choose that time or an earlier one"));
+        bail!("--until: the recordings end at {end}; choose that time or an earlier one");
     }
     let writes_files = query.report.is_some() || trace.is_some();
     let from_ns = since.unwrap_or(until.unwrap_or(ends_ns).saturating_sub(SHOWN_NS_DEFAULT));
@@ -97,7 +97,7 @@ pub fn replay(query: &super::replay::Args, trace: Option<Trace<'_>>) -> Result<E
 
 /// Returns the keys that the argument could refer to. `carts/cart-1` is a bucket and a key, optionally
 /// preceded by a bucket type.
-fn possible_keys(query: &str) -> Result<Vec<Key>, String> {
+fn possible_keys(query: &str) -> Result<Vec<Key>> {
     let words: Vec<&[u8]> = query.splitn(3, '/').map(str::as_bytes).collect();
     match words[..] {
         [bucket, key] => Ok(vec![Key::new(bucket, key)]),
@@ -105,6 +105,6 @@ fn possible_keys(query: &str) -> Result<Vec<Key>, String> {
             let key = &query.as_bytes()[first.len() + 1..];
             Ok(vec![Key::new(first, key), Key::typed(first, second, third)])
         }
-        _ => Err(format!("--key {query}: expected a bucket and a key, such as carts/cart-1")),
+        _ => Err(anyhow!("--key {query}: expected a bucket and a key, such as carts/cart-1")),
     }
 }

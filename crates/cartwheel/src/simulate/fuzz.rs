@@ -10,9 +10,9 @@ mod triage;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::{Error, Result};
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::corpus::{Corpus, Mark};
 use cartwheel_sim::internal::fuzz::{Campaign, Shard};
@@ -124,7 +124,7 @@ pub fn run(args: &Args) -> CommandResult {
     args.scenario.path().iter().try_for_each(|path| files::protect_scenario(path, &args.junit))?;
     // Check the path now, rather than reporting a typo after hours of work.
     args.junit.as_deref().map_or(Ok(()), files::prepare)?;
-    let mut corpus = args.corpus.as_deref().map(load_corpus).transpose()?;
+    let mut corpus = args.corpus.as_deref().map(load_corpus).transpose().map_err(Error::msg)?;
     for mistake in corpus.iter().flat_map(Corpus::skipped) {
         print_progress(&format!("skipped       a damaged corpus file: {mistake}"));
     }
@@ -219,7 +219,7 @@ fn triage_and_write(
     scenario: Option<&Scenario>,
     corpus: Option<&Corpus>,
     findings: &mut Findings<'_>,
-) -> Result<(), String> {
+) -> Result<()> {
     let write_junit =
         |findings: &Findings<'_>| args.junit.as_deref().map_or(Ok(()), |path| junit::write(path, findings));
     let saved_corpus = corpus.zip(args.corpus.as_deref()).map(|(corpus, dir)| save_corpus(corpus, dir));
@@ -252,7 +252,7 @@ fn triage_and_write(
     saved_corpus.transpose().and(written).and(write_junit(findings))
 }
 
-fn write_mutants(args: &Args, campaign: &Campaign) -> Result<(), String> {
+fn write_mutants(args: &Args, campaign: &Campaign) -> Result<()> {
     for report in &campaign.failures {
         let Some(mutant) = campaign.mutants.get(&report.seed) else { continue };
         rerun::write(&args.mutant_path(report.seed), &mutant.to_file_of(report), mutant, report)?;
@@ -269,8 +269,8 @@ fn load_corpus(dir: &Path) -> Result<Corpus, String> {
 }
 
 /// Saves the corpus and returns a row for the summary.
-fn save_corpus(corpus: &Corpus, dir: &Path) -> Result<String, String> {
-    let new = corpus.write_new(dir)?;
+fn save_corpus(corpus: &Corpus, dir: &Path) -> Result<String> {
+    let new = corpus.write_new(dir).map_err(Error::msg)?;
     let mut checks = corpus.check_new(dir);
     while watch::signal().is_none()
         && let Some((path, result)) = checks.next()

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use anyhow::Result;
 use cartwheel_sim::internal::Transcript;
 
 use super::record::write_file;
@@ -9,11 +10,11 @@ use crate::common::files;
 use crate::common::output::print_progress;
 
 /// Validates the path before the run.
-pub fn check(path: &Path) -> Result<(), String> {
+pub fn check(path: &Path) -> Result<()> {
     files::check_output("--history", path, "edn")
 }
 
-pub fn write(path: &Path, transcript: &Transcript) -> Result<(), String> {
+pub fn write(path: &Path, transcript: &Transcript) -> Result<()> {
     let mut lines = 0;
     write_file(path, |out| transcript.write_jepsen(out).map(|written| lines = written))?;
     print_progress(&format!("history       {lines} events in {}", path.display()));

@@ -2,6 +2,8 @@
 
 use std::io::IsTerminal;
 
+use anyhow::Error;
+
 use super::{rows, scenario};
 use crate::common::output::{CommandResult, print_line, print_success, to_json};
 use crate::common::table::Table;
@@ -23,9 +25,9 @@ pub struct Args {
 
 pub fn run(args: &Args) -> CommandResult {
     if let Some(name) = &args.show {
-        return print_success(&scenario::text(name)?.trim_end());
+        return print_success(&scenario::text(name).map_err(Error::msg)?.trim_end());
     }
-    let mut entries = scenario::list()?;
+    let mut entries = scenario::list().map_err(Error::msg)?;
     if !args.all && !args.json && args.filter.is_none() && std::io::stdout().is_terminal() {
         print_line(&short_list(&entries, rows::columns()));
         return print_success(&format!(

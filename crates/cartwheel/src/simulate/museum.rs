@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::{Error, bail};
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find_bug};
 use cartwheel_sim::scenario::PlantedBug;
@@ -60,7 +60,7 @@ struct Row {
 pub fn run(args: &Args) -> CommandResult {
     let scenarios = match &args.scenarios {
         Some(directory) => scenario::load_all(directory)?,
-        None => scenario::load_folder(Path::new("museum"))?,
+        None => scenario::load_folder(Path::new("museum")).map_err(Error::msg)?,
     };
     let wanted = |scenario: &&Scenario| {
         let flaw = scenario.museum.as_ref().map(|museum| &museum.flaw);
@@ -74,7 +74,7 @@ pub fn run(args: &Args) -> CommandResult {
     };
     let results: Vec<TimedResult> = scenarios.iter().filter(wanted).filter_map(timed_show).collect();
     if results.is_empty() {
-        return Err("no scenario demonstrates that planted bug".into());
+        bail!("no scenario demonstrates that planted bug");
     }
     if let Some((path, scenario)) = args.plot.as_ref().zip(scenarios.iter().find(wanted)) {
         let [without, with] =

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::Result;
 use cartwheel_sim::OperationRow;
 use cartwheel_sim::internal::Scenario;
 
@@ -39,11 +40,11 @@ const FIELDS: [Field; 18] = [
 /// The table of a run in progress. A run cannot be stopped, so a write error is kept until its end.
 pub struct OperationsFile {
     path: PathBuf,
-    table: Result<TableFile, String>,
+    table: Result<TableFile>,
 }
 
 impl OperationsFile {
-    pub fn create(path: &Path, scenario: &Scenario, seed: u64) -> Result<Self, String> {
+    pub fn create(path: &Path, scenario: &Scenario, seed: u64) -> Result<Self> {
         let columns = FIELDS.map(|(name, kind, _)| Column::new(name, kind));
         let metadata = vec![
             ("cartwheel.version".into(), cartwheel_sim::BUILD.to_owned()),
@@ -62,7 +63,7 @@ impl OperationsFile {
         }
     }
 
-    pub fn finish(self) -> Result<(), String> {
+    pub fn finish(self) -> Result<()> {
         let table = self.table?;
         let rows = table.rows;
         table.finish(true)?;

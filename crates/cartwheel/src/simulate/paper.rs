@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use anyhow::Error;
 use cartwheel_paper::pbs::{Latencies, Model};
 use cartwheel_paper::{Comparison, Lab, Row, fig8, jepsen, pbs, siblings};
 use cartwheel_sim::scenario::PublishedLatencies;
@@ -137,7 +137,7 @@ pub fn run(args: &Args) -> CommandResult {
         progress: &progress,
     });
     bar.finish_and_clear();
-    let comparisons = comparisons?;
+    let comparisons = comparisons.map_err(Error::msg)?;
     match &comparisons[..] {
         [comparison] if args.json => print_line(&to_json(comparison)),
         _ if args.json => print_line(&to_json(&serde_json::json!({ "papers": comparisons }))),

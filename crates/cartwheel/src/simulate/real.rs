@@ -3,18 +3,17 @@
 mod comparison;
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use anyhow::{Result, anyhow, bail};
 use cartwheel_real::{NetworkKind, Options, PlayError, Report, check, play};
 use cartwheel_sim::OperationRow;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::Span;
 
 use self::comparison::Comparison;
-use super::data_file::TableFile;
+use super::history;
 use super::operations::OperationsFile;
-use super::{history, operations};
 use crate::common::build::warn_if_slow;
 use crate::common::files::{name_of_run, protect_scenario};
 use crate::common::output::{CommandResult, print_progress, print_report, success_if};
@@ -75,15 +74,13 @@ pub fn run(args: &Args) -> CommandResult {
     let times = args.seeds.as_ref().map_or(args.times, |seeds| seeds.end - seeds.start);
     for (option, path) in [("--operations", &args.operations), ("--history", &args.history)] {
         if path.is_some() && (times > 1 || paths.len() > 1) {
-            return Err(
-                format!("{option} requires a single run; specify one scenario, without --times").into()
-            );
+            bail!("{option} requires a single run; specify one scenario, without --times");
         }
     }
     protect_scenario(&paths[0], args.operations.iter().chain(&args.history))?;
     args.history.iter().try_for_each(|path| history::check(path))?;
     let scenarios = paths.iter().map(|path| Ok(with_duration(args.settings.load(path)?, args.duration)));
-    let scenarios: Vec<Scenario> = scenarios.collect::<Result<_, String>>()?;
+    let scenarios: Vec<Scenario> = scenarios.collect::<Result<_>>()?;
     let network = if args.loopback { NetworkKind::Loopback } else { NetworkKind::detect() };
     if network == NetworkKind::Loopback && !args.loopback {
         print_progress(
@@ -109,8 +106,8 @@ fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) 
     scenario
 }
 
-fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool, String> {
-    check(scenario).map_err(|error| format!("{}: {error}", scenario.name))?;
+fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool> {
+    check(scenario).map_err(|error| anyhow!("{}: {error}", scenario.name))?;
     let table =
         args.operations.as_deref().map(|path| OperationsFile::create(path, scenario, seed)).transpose()?;
     let table = Arc::new(Mutex::new(table));
@@ -124,12 +121,12 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         Some(dir) => dir.clone(),
         None => {
             let created = tempfile::tempdir()
-                .map_err(|error| format!("cannot create a temporary directory: {error}"))?;
+                .map_err(|error| anyhow!("cannot create a temporary directory: {error}"))?;
             temporary.insert(created).path().to_owned()
         }
     };
     let this =
-        std::env::current_exe().map_err(|error| format!("cannot find the path of this binary: {error}"))?;
+        std::env::current_exe().map_err(|error| anyhow!("cannot find the path of this binary: {error}"))?;
     let binary = args.binary.clone().unwrap_or(this);
     let options = Options {
         dir: dir.clone(),
@@ -156,7 +153,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         let kept = temporary.keep();
         print_progress(&format!("logs and data are kept in {}", kept.display()));
     }
-    let mut report = played.map_err(|error| format!("{}: {error}", scenario.name))?;
+    let mut report = played.map_err(|error| anyhow!("{}: {error}", scenario.name))?;
     let transcript = report.transcript.take();
     if args.compare {
         print_report(&Comparison::new(report, scenario.run(seed)), args.json);

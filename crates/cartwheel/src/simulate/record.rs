@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use anyhow::{Result, anyhow};
 use cartwheel_sim::trace::{Format, Recording, SHIVIZ_PARSER, TraceWriter};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
@@ -27,11 +28,11 @@ pub struct Trace<'a> {
 }
 
 impl TraceArgs {
-    pub fn requested(&self) -> Result<Option<Trace<'_>>, String> {
+    pub fn requested(&self) -> Result<Option<Trace<'_>>> {
         let Some(path) = self.trace.as_deref() else { return Ok(None) };
         match self.trace_format.or_else(|| Format::of_file(path)) {
             Some(format) => Ok(Some(Trace { path, format })),
-            None => Err(format!(
+            None => Err(anyhow!(
                 "--trace {}: unknown file extension; use .jsonl, .json, .shiviz or .log, or pass --trace-format",
                 path.display()
             )),
@@ -40,18 +41,18 @@ impl TraceArgs {
 }
 
 impl<'a> Trace<'a> {
-    pub fn write(self, recording: &Recording, readers: Readers) -> Result<(), String> {
+    pub fn write(self, recording: &Recording, readers: Readers) -> Result<()> {
         let mut file = self.begin(NewFile::create(self.path, readers))?;
         file.write(recording)?;
         file.finish()
     }
 
     /// Creates the file in place, so that it can be read during the run and after an interruption.
-    pub fn create(self) -> Result<TraceFile<'a>, String> {
+    pub fn create(self) -> Result<TraceFile<'a>> {
         self.begin(NewFile::in_place(self.path.into(), Readers::Anyone))
     }
 
-    fn begin(self, file: io::Result<NewFile>) -> Result<TraceFile<'a>, String> {
+    fn begin(self, file: io::Result<NewFile>) -> Result<TraceFile<'a>> {
         let file = file.map_err(|error| cannot_write(self.path, &error))?;
         Ok(TraceFile { trace: self, writer: TraceWriter::new(self.format), file })
     }
@@ -65,11 +66,11 @@ pub struct TraceFile<'a> {
 }
 
 impl TraceFile<'_> {
-    pub fn write(&mut self, part: &Recording) -> Result<(), String> {
+    pub fn write(&mut self, part: &Recording) -> Result<()> {
         self.writer.write(part, &mut self.file.out).map_err(|error| cannot_write(self.trace.path, &error))
     }
 
-    pub fn finish(mut self) -> Result<(), String> {
+    pub fn finish(mut self) -> Result<()> {
         let Trace { path, format } = self.trace;
         self.writer
             .finish(&mut self.file.out)
@@ -85,7 +86,7 @@ impl TraceFile<'_> {
     }
 }
 
-pub fn write_file(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Result<(), String> {
+pub fn write_file(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Result<()> {
     fill(path, Readers::Anyone, write)
 }
 
@@ -110,12 +111,13 @@ mod tests {
             ("a.shiviz", Format::Shiviz),
             ("a.log", Format::Shiviz),
         ] {
-            assert_eq!(requested_format(path, None), Ok(Some(format)));
+            assert_eq!(requested_format(path, None).unwrap(), Some(format));
         }
-        assert_eq!(requested_format("a.txt", Some(Format::Chrome)), Ok(Some(Format::Chrome)));
+        assert_eq!(requested_format("a.txt", Some(Format::Chrome)).unwrap(), Some(Format::Chrome));
         assert!(
-            requested_format("a.txt", None)
-                .is_err_and(|error| error.contains("a.txt") && error.contains(".shiviz"))
+            requested_format("a.txt", None).is_err_and(
+                |error| error.to_string().contains("a.txt") && error.to_string().contains(".shiviz")
+            )
         );
     }
 }

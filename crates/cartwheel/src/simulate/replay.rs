@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::{anyhow, bail};
 use cartwheel_sim::replay::Question;
 use cartwheel_sim::scenario::PlantedBug;
 
@@ -78,7 +79,7 @@ pub fn run(args: &Args) -> CommandResult {
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
     let until = match args.until {
         Some(TimeArg::WallClock(_)) => {
-            return Err("--until: simulated time has no date; expected a time such as 2.31s".into());
+            bail!("--until: simulated time has no date; expected a time such as 2.31s");
         }
         Some(TimeArg::SinceStart(span)) => Some(span),
         None => None,
@@ -87,7 +88,7 @@ pub fn run(args: &Args) -> CommandResult {
     let scenario = scenario.with_bug(args.flaw);
     let (situation, recording) = scenario
         .replay(seed, &question)
-        .map_err(|error| format!("{}, seed {seed}: {error}", path.display()))?;
+        .map_err(|error| anyhow!("{}, seed {seed}: {error}", path.display()))?;
     print_report(&situation, args.json);
     trace.map_or(Ok(()), |trace| trace.write(&recording, Readers::Anyone))?;
     Ok(ExitCode::SUCCESS)

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use anyhow::Result;
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
 
@@ -10,7 +11,7 @@ use crate::common::files;
 use crate::common::output::print_progress;
 
 /// Writes `text` to `path`, and [checks](check) the file unless a signal has been received.
-pub fn write(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Result<(), String> {
+pub fn write(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> Result<()> {
     files::write(path, text)?;
     if watch::signal().is_none() {
         check(path, text, scenario, report);

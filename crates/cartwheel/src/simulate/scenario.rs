@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub use cartwheel_scenarios::{list, load_folder, parse, read, text};
+use anyhow::{Context, Error, Result, anyhow};
+pub use cartwheel_scenarios::{list, load_folder, parse, text};
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::{ListedRequest, Origin, RequestFile, RequestKind, Span};
 use cartwheel_tables::requests::{Request, Requests, Verb};
@@ -13,9 +14,13 @@ use cartwheel_tables::requests::{Request, Requests, Verb};
 use crate::common::files;
 use crate::common::output::{print_progress, progress_bar};
 
-pub fn load(path: &Path) -> Result<Scenario, String> {
+pub fn read(path: &Path) -> Result<String> {
+    Ok(cartwheel_scenarios::read(path).map_err(Error::msg)?.into_owned())
+}
+
+pub fn load(path: &Path) -> Result<Scenario> {
     files::protect_input(path, "the scenario");
-    let scenario = cartwheel_scenarios::load(path)?;
+    let scenario = cartwheel_scenarios::load(path).map_err(Error::msg)?;
     warn_of_other_build(&scenario);
     RequestFiles::in_folder(files::directory(path)).attach(scenario)
 }
@@ -28,9 +33,13 @@ pub fn print_origin(text: &str) {
     print_progress(&format!("origin        {}", text.replace('\n', "\n              ")));
 }
 
-pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
+pub fn load_all(directory: &Path) -> Result<Vec<Scenario>> {
     let mut files = RequestFiles::in_folder(directory);
-    cartwheel_scenarios::load_all(directory)?.into_iter().map(|scenario| files.attach(scenario)).collect()
+    cartwheel_scenarios::load_all(directory)
+        .map_err(Error::msg)?
+        .into_iter()
+        .map(|scenario| files.attach(scenario))
+        .collect()
 }
 
 /// A cache of request files, so that each is scanned only once however many scenarios refer to it.
@@ -53,19 +62,19 @@ impl<'a> RequestFiles<'a> {
 
     /// Attaches the scenario's request file. Makes its path absolute, so that a copy of the scenario in
     /// another folder still finds it.
-    pub fn attach(&mut self, mut scenario: Scenario) -> Result<Scenario, String> {
+    pub fn attach(&mut self, mut scenario: Scenario) -> Result<Scenario> {
         let Some(file) = &mut scenario.further.workload.file else { return Ok(scenario) };
         let path = self.folder.join(&*file);
         let path = path.strip_prefix(".").unwrap_or(&path);
-        let absolute = std::path::absolute(path).map_err(|error| format!("workload.file: {error}"))?;
+        let absolute = std::path::absolute(path).map_err(|error| anyhow!("workload.file: {error}"))?;
         let not_text =
             || format!("{}: a scenario cannot refer to a path that is not UTF-8", absolute.display());
-        *file = absolute.to_str().ok_or_else(not_text)?.to_owned();
+        *file = absolute.to_str().with_context(not_text)?.to_owned();
         let requests = match self.scanned.entry(absolute) {
             Entry::Occupied(known) => known.get().clone(),
-            Entry::Vacant(new) => new.insert(scan(path)?).clone(),
+            Entry::Vacant(new) => new.insert(scan(path).map_err(Error::msg)?).clone(),
         };
-        scenario.set_requests(requests)?;
+        scenario.set_requests(requests).map_err(Error::msg)?;
         Ok(scenario)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Error, Result, anyhow, bail};
 use cartwheel_sim::internal::Scenario;
 use serde::Deserialize;
 use toml::de::DeTable;
@@ -27,9 +28,9 @@ impl ScenarioPath {
         self.scenario.as_deref().or(self.option.as_deref())
     }
 
-    pub fn required(&self) -> Result<&Path, String> {
+    pub fn required(&self) -> Result<&Path> {
         let tip = "for example shopping-cart; `cartwheel sim list` shows all built-in scenarios";
-        self.path().ok_or_else(|| format!("a scenario is required; tip: {tip}"))
+        self.path().with_context(|| format!("a scenario is required; tip: {tip}"))
     }
 }
 
@@ -65,16 +66,16 @@ impl Settings {
         shell_path(path) + &self.options()
     }
 
-    pub fn load_any(&self, path: Option<&Path>) -> Result<Option<Scenario>, String> {
+    pub fn load_any(&self, path: Option<&Path>) -> Result<Option<Scenario>> {
         match path {
             None if !self.set.is_empty() => {
-                Err("--set needs a scenario; `cartwheel sim swarm --show` prints one".into())
+                Err(anyhow!("--set needs a scenario; `cartwheel sim swarm --show` prints one"))
             }
             _ => path.map(|path| self.load(path)).transpose(),
         }
     }
 
-    pub fn load(&self, path: &Path) -> Result<Scenario, String> {
+    pub fn load(&self, path: &Path) -> Result<Scenario> {
         if self.set.is_empty() {
             return scenario::load(path);
         }
@@ -83,7 +84,7 @@ impl Settings {
     }
 
     /// Parses the `text` of a file with these settings.
-    pub fn parse(&self, path: &Path, text: &str) -> Result<Scenario, String> {
+    pub fn parse(&self, path: &Path, text: &str) -> Result<Scenario> {
         #[derive(Deserialize)]
         struct Seed {
             seed: Option<u64>,
@@ -93,27 +94,27 @@ impl Settings {
         );
         let name = format!("{} with {}", path.display(), settings.join(", "));
         let changed = self.apply(path, text).and_then(|table| {
-            let seed = toml::from_str::<Seed>(text).map_err(|error| error.to_string())?.seed;
-            Ok(Scenario { seed, ..Scenario::of_table(&name, &table).map_err(|error| error.to_string())? })
+            let seed = toml::from_str::<Seed>(text)?.seed;
+            Ok(Scenario { seed, ..Scenario::of_table(&name, &table)? })
         });
         match changed {
             Ok(scenario) if scenario.app_visit.is_empty() => Ok(scenario),
             // An error in the file itself has a line number.
-            other => scenario::parse(path, text).and(other),
+            other => scenario::parse(path, text).map_err(Error::msg).and(other),
         }
     }
 
     /// Returns the changed file without its seed, which can be too large for a `Table`.
-    pub fn apply(&self, path: &Path, text: &str) -> Result<Table, String> {
-        let mut document = DeTable::parse(text).map_err(|error| error.to_string())?;
+    pub fn apply(&self, path: &Path, text: &str) -> Result<Table> {
+        let mut document = DeTable::parse(text)?;
         document.get_mut().remove("seed");
         let mut table = Table::deserialize(toml::Deserializer::from(document))
-            .map_err(|error| format!("{}: {}", path.display(), error.message()))?;
+            .map_err(|error| anyhow!("{}: {}", path.display(), error.message()))?;
         table.entry("name").or_insert(path.file_stem().unwrap_or_default().to_string_lossy().as_ref().into());
         let mut file = Value::Table(table);
         for (index, setting) in self.set.iter().enumerate() {
             if let Some(earlier) = self.set[..index].iter().find(|earlier| setting.replaces(earlier)) {
-                return Err(format!("{setting} would replace {earlier}; leave one out"));
+                bail!("{setting} would replace {earlier}; leave one out");
             }
             setting.apply(0, &mut file)?;
         }

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::sync::Once;
 use std::time::{Duration, Instant};
 
+use anyhow::Result;
 use cartwheel_sim::internal::shrink::{Failure, ShrunkRun};
 use cartwheel_sim::internal::{Scenario, text};
 use cartwheel_sim::scenario::{Origin, PlantedBug};
@@ -137,7 +138,7 @@ impl ShrunkFile {
     }
 }
 
-pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile, String> {
+pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     let ShrunkRun { scenario, report, failure, .. } = &shrunk.run;
     let mut scenario = scenario.clone();
     let arguments = shell_path(path) + &flaw_option(scenario.bug());

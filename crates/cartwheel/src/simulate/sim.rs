@@ -1,10 +1,10 @@
 //! `cartwheel sim` runs one simulated scenario, or lists the built-in ones.
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use anyhow::{Result, bail};
 use cartwheel_sim::internal::cause::Sentence;
 use cartwheel_sim::internal::parallel;
 use cartwheel_sim::internal::{Observers, Scenario, Transcript, text};
@@ -19,7 +19,7 @@ use super::record::{Trace, TraceArgs, write_file};
 use super::rows::{print_command, print_explanation, print_rows};
 use super::settings::{ScenarioPath, Settings};
 use super::why::WhyArgs;
-use super::{history, list, operations, scenario, timeline};
+use super::{history, list, scenario, timeline};
 use crate::common::files;
 use crate::common::output::{
     CommandResult, print_line, print_progress, print_success, progress_bar, success_if, to_json,
@@ -182,7 +182,7 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
     let scenario = scenario.with_bug(output.flaw);
     output.plot.iter().try_for_each(|path| files::check_plot(path))?;
     if let Some(path) = output.report.as_deref().filter(|path| !files::directory(path).is_dir()) {
-        return Err(format!("--report {}: cannot write it: its folder does not exist", path.display()).into());
+        bail!("--report {}: cannot write it: its folder does not exist", path.display());
     }
     let (mut report, recording) =
         with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
@@ -243,7 +243,7 @@ fn run_and_write(
     seed: u64,
     output: &OutputArgs,
     now_ns: &AtomicU64,
-) -> Result<(Report, Recording), String> {
+) -> Result<(Report, Recording)> {
     output.history.iter().try_for_each(|path| history::check(path))?;
     let trace = output.trace.requested()?;
     let mut table =

@@ -17,6 +17,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Mutex;
 
+use anyhow::Result;
 use cartwheel_sim::internal::fuzz::Shard;
 use cartwheel_sim::internal::parallel;
 
@@ -101,7 +102,7 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(ExitCode::SUCCESS)
 }
 
-fn sweep(args: &SweepArgs) -> Result<(), String> {
+fn sweep(args: &SweepArgs) -> Result<()> {
     let paths = [&args.scenarios[..], &args.scenario].concat();
     let plan = Plan::new(&paths, args)?;
     if let Some(output) = &args.output {
@@ -112,7 +113,7 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
     let names = paths.iter().map(|path| path.file_stem().unwrap_or_default().to_string_lossy());
     let title = names.collect::<Vec<_>>().join(", ");
     let samples = args.comparison.plot.samples(plan.runs_per_combination());
-    watch::catch_signals().map_err(|error| error.to_string())?;
+    watch::catch_signals()?;
     warn_if_slow();
     let frame = Frame {
         rows: run_shard(args, &plan, &samples),
@@ -171,7 +172,7 @@ fn run_shard(args: &SweepArgs, plan: &Plan, samples: &Samples) -> Vec<Vec<Cell>>
     rows
 }
 
-fn print_summary(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), String> {
+fn print_summary(frame: &Frame, comparison: &ComparisonArgs) -> Result<()> {
     if let Some(table) = summary::summary(frame) {
         print_line(&table);
     }
@@ -179,7 +180,7 @@ fn print_summary(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), Strin
     comparison.print(frame)
 }
 
-fn print_merged(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), String> {
+fn print_merged(frame: &Frame, comparison: &ComparisonArgs) -> Result<()> {
     print_summary(frame, comparison)?;
     let missing = match merge::missing(frame) {
         Some(0) => "; the sweep is complete".to_owned(),

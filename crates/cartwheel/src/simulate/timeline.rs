@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
+use anyhow::Result;
 use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{Report, TimelineEntry};
 
 use crate::common::files;
-use crate::common::output::print_progress;
 
 /// The resolution of a report's timeline.
 const ENTRIES_PER_SECOND: usize = 4;
@@ -17,7 +17,7 @@ const ENTRIES_PER_SECOND: usize = 4;
 const POINTS_MAX: usize = 60;
 
 /// Writes a plot with one named line per run, ending at the scenario's `duration`.
-pub fn write(path: &Path, scenario: &Scenario, runs: &[(&str, &Report)]) -> Result<(), String> {
+pub fn write(path: &Path, scenario: &Scenario, runs: &[(&str, &Report)]) -> Result<()> {
     files::write_plot(path, &figure(&scenario.name, scenario.duration, runs))
 }
 

@@ -12,7 +12,7 @@ use cartwheel_sim::trace::data_type_in_words;
 use super::reads::{as_siblings, made_up_dot};
 use super::writes::Write;
 use super::{Finding, Inquiry, SUSPECTS_MAX};
-use crate::story::{Access, answer_in_words};
+use crate::story::answer_in_words;
 
 const SHOWN_MAX: usize = 6;
 

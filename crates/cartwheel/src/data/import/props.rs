@@ -1,5 +1,6 @@
 //! Imports the properties of buckets and bucket types.
 
+use anyhow::Result;
 use cartwheel_node::TypeRequest;
 use cartwheel_node::data::PropsLine;
 use http::Method;
@@ -25,7 +26,7 @@ impl Import<'_> {
         let own = known
             .iter()
             .rfind(|entry| (&entry.bucket_type, &entry.bucket) == (&line.bucket_type, &line.bucket));
-        let refuse = |why: String| Stop::BadInput(self.file.input().error(&format!("{owner}: {why}")));
+        let refuse = |why: String| Stop::BadInput(self.file.input().error(format!("{owner}: {why}")));
         let needs_activation = line.active == Some(true) && own.is_none_or(|own| own.active == Some(false));
         let needs_change = own.is_none() || needs_activation;
         match own.filter(|own| own.props != line.props) {
@@ -51,7 +52,7 @@ impl Import<'_> {
 }
 
 /// Sets the properties. A rejection by the cluster is returned as the inner error.
-async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), String>, String> {
+async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), String>> {
     if let Some(bucket) = &line.bucket {
         let path = bucket_path(&line.bucket_type, bucket) + "/props";
         let headers = [("content-type", "application/json")];
@@ -59,7 +60,7 @@ async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), Strin
         let response = client.send_with(Method::PUT, &path, &headers, body.into()).await?;
         return match response.status().as_u16() {
             200..300 => Ok(Ok(())),
-            400 | 404 => Ok(Err(client.failure_of_riak(&response))),
+            400 | 404 => Ok(Err(client.failure_of_riak(&response).to_string())),
             _ => Err(client.failure_of_riak(&response)),
         };
     }

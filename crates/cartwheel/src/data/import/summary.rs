@@ -1,5 +1,6 @@
 //! What an import has done.
 
+use anyhow::{Result, bail};
 use cartwheel_node::data::{ImportOutcome, ReplaceOutcome, UserBytes};
 use serde::Serialize;
 
@@ -52,7 +53,7 @@ pub struct ListedKey {
 
 impl Summary {
     /// Fails if the line was refused.
-    pub fn add_merged(&mut self, outcome: ImportOutcome) -> Result<(), String> {
+    pub fn add_merged(&mut self, outcome: ImportOutcome) -> Result<()> {
         *match outcome {
             ImportOutcome::Imported => &mut self.imported,
             ImportOutcome::Unchanged => &mut self.unchanged,
@@ -60,13 +61,13 @@ impl Summary {
             ImportOutcome::Deleted => &mut self.deleted,
             ImportOutcome::Undeleted => &mut self.undeleted,
             ImportOutcome::Expired => &mut self.expired,
-            ImportOutcome::Refused(why) => return Err(why),
+            ImportOutcome::Refused(why) => bail!(why),
         } += 1;
         Ok(())
     }
 
     /// Fails if the line was refused. Returns the name of the count if the key should be listed.
-    pub fn add_replaced(&mut self, outcome: &ReplaceOutcome) -> Result<Option<&'static str>, String> {
+    pub fn add_replaced(&mut self, outcome: &ReplaceOutcome) -> Result<Option<&'static str>> {
         let more = self.replacing.get_or_insert_default();
         let (count, name) = match outcome {
             ReplaceOutcome::Created if more.rollback => {
@@ -80,7 +81,7 @@ impl Summary {
             ReplaceOutcome::Missing => (&mut self.deleted, Some("deleted")),
             ReplaceOutcome::Expired => (&mut self.expired, None),
             ReplaceOutcome::Failed(_) => (&mut more.failed, Some("failed")),
-            ReplaceOutcome::Refused(why) => return Err(why.clone()),
+            ReplaceOutcome::Refused(why) => bail!("{why}"),
         };
         *count += 1;
         Ok(name)

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use anyhow::{Context, Error, Result, anyhow, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use cartwheel_core::Key;
 use cartwheel_core::datatype::Kind;
@@ -61,29 +62,31 @@ impl Reader {
         columns: Columns,
         bucket: Option<Bucket>,
         props: Vec<PropsLine>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self> {
         let key = columns.key_column.as_deref().unwrap_or("key");
-        let open = |path: &Path| csv_file::Reader::open(path, |name| name.eq_ignore_ascii_case(key));
+        let open = |path: &Path| {
+            csv_file::Reader::open(path, |name| name.eq_ignore_ascii_case(key)).map_err(Error::msg)
+        };
         let mut csv = (format == Format::Csv).then(|| input.reopen(open)).transpose()?;
         if let Some(csv) = &mut csv {
             csv.set_row_bytes_max(cartwheel_node::data::LINE_BYTES_MAX);
             input.line = csv.line;
             if !csv.names.iter().any(|name| name.eq_ignore_ascii_case(key)) {
-                return Err(input.error(&no_key(key)));
+                return Err(input.error(no_key(key)));
             }
             let mut seen = std::collections::HashSet::new();
             if let Some(name) = csv.names.iter().find(|name| !name.is_empty() && !seen.insert(*name)) {
-                return Err(input.error(&format!("two columns are named {name:?}")));
+                return Err(input.error(format!("two columns are named {name:?}")));
             }
         }
         Ok(Self { input, csv, columns, is_export: None, bucket, first_bucket: None, props })
     }
 
-    pub fn next(&mut self) -> Result<Option<KeyLine>, String> {
-        self.next_key().map_err(|why| self.input.error(&why))
+    pub fn next(&mut self) -> Result<Option<KeyLine>> {
+        self.next_key().map_err(|why| self.input.error(why))
     }
 
-    fn next_key(&mut self) -> Result<Option<KeyLine>, String> {
+    fn next_key(&mut self) -> Result<Option<KeyLine>> {
         let Some(first) = self.next_row()? else { return Ok(None) };
         let key = first.key.clone();
         let count = first.siblings;
@@ -91,33 +94,28 @@ impl Reader {
         for sibling in 1..count {
             let row = self.next_row()?.filter(|row| row.key == key);
             let row =
-                row.ok_or_else(|| format!("`siblings` announces {count} consecutive rows for {key}"))?;
+                row.with_context(|| format!("`siblings` announces {count} consecutive rows for {key}"))?;
             versions.push(row.into_version(sibling as u64)?);
         }
-        KeyLine::encode(&key, Siblings::from_versions(versions)).map(Some).map_err(|error| error.to_string())
+        Ok(Some(KeyLine::encode(&key, Siblings::from_versions(versions))?))
     }
 
-    fn next_record(&mut self) -> Result<Option<Record>, String> {
+    fn next_record(&mut self) -> Result<Option<Record>> {
         let Some(csv) = &mut self.csv else {
             return self.input.next_line()?.map(Record::of_json).transpose();
         };
         let has_row = csv.advance();
         self.input.line = csv.line;
         self.input.bytes_read = csv.bytes_read();
-        if !has_row? {
+        if !has_row.map_err(Error::msg)? {
             return Ok(None);
         }
-        if !csv.is_unicode {
-            return Err("the file is not in UTF-8; save it as \"CSV UTF-8\"".into());
-        }
+        ensure!(csv.is_unicode, "the file is not in UTF-8; save it as \"CSV UTF-8\"");
         if csv.has_stray_quote {
-            return Err(
-                "text follows a closing quote; put the whole cell in quotes, and double those inside it"
-                    .into(),
-            );
+            bail!("text follows a closing quote; put the whole cell in quotes, and double those inside it");
         }
         if csv.is_short() {
-            return Err(format!("the row has fewer cells than the {} of the header", csv.names.len()));
+            bail!("the row has fewer cells than the {} of the header", csv.names.len());
         }
         let cells =
             csv.names.iter().enumerate().filter(|(_, name)| !name.is_empty()).map(|(index, name)| Cell {
@@ -127,12 +125,12 @@ impl Reader {
             });
         let cells: Vec<Cell> = cells.collect();
         if cells.iter().all(|cell| cell.text.trim() == cell.name) {
-            return Err("the header is repeated; remove this line".into());
+            bail!("the header is repeated; remove this line");
         }
         Ok(Some(Record { cells, json: None }))
     }
 
-    fn next_row(&mut self) -> Result<Option<Row>, String> {
+    fn next_row(&mut self) -> Result<Option<Row>> {
         let Some(record) = self.next_record()? else { return Ok(None) };
         let Columns { key_column, value_column } = self.columns.clone();
         let has_defaults = key_column.is_none() && value_column.is_none();
@@ -140,14 +138,14 @@ impl Reader {
         let key_column = key_column.as_deref().unwrap_or("key");
         let key = record.get(key_column).ok_or_else(|| no_key(key_column))?;
         if key.text.is_empty() || (key.is_json && key.text.parse::<i128>().is_err()) {
-            return Err(format!("`{key_column}` must be a whole number, or text that is not empty"));
+            bail!("`{key_column}` must be a whole number, or text that is not empty");
         }
         let whole;
         let value = match value_column.as_deref().or(is_export.then_some("value")) {
             Some(name) => record
                 .get(name)
                 .filter(|cell| !cell.is_null())
-                .ok_or_else(|| format!("`{name}` is missing or null"))?,
+                .with_context(|| format!("`{name}` is missing or null"))?,
             None => {
                 whole = record.as_cell();
                 &whole
@@ -166,34 +164,34 @@ impl Reader {
             datatype: datatype.map(kind).transpose()?,
             siblings: siblings
                 .filter(|count| (1..=SIBLINGS_MAX).contains(count))
-                .ok_or_else(|| format!("`siblings` must be from 1 to {SIBLINGS_MAX}"))?,
+                .with_context(|| format!("`siblings` must be from 1 to {SIBLINGS_MAX}"))?,
         }))
     }
 
-    fn bucket_of(&mut self, details: &Record) -> Result<Bucket, String> {
+    fn bucket_of(&mut self, details: &Record) -> Result<Bucket> {
         let stated = [details.bytes("bucket_type")?, details.bytes("bucket")?];
         match (&self.bucket, stated) {
             (Some(bucket), stated) if *self.first_bucket.get_or_insert_with(|| stated.clone()) == stated => {
                 Ok(bucket.clone())
             }
-            (Some(_), _) => Err("the file has several buckets, which --bucket would mix".into()),
+            (Some(_), _) => Err(anyhow!("the file has several buckets, which --bucket would mix")),
             (None, [bucket_type, Some(name)]) => Ok(Bucket {
                 bucket_type: bucket_type.as_deref().unwrap_or(Key::DEFAULT_TYPE).into(),
                 name: name[..].into(),
             }),
-            (None, _) => Err("the row names no bucket; give one with --bucket".into()),
+            (None, _) => Err(anyhow!("the row names no bucket; give one with --bucket")),
         }
     }
 }
 
-fn no_key(column: &str) -> String {
-    format!("there is no column `{column}`; name the one that has the keys with --key-column")
+fn no_key(column: &str) -> Error {
+    anyhow!("there is no column `{column}`; name the one that has the keys with --key-column")
 }
 
-fn kind(name: &str) -> Result<Kind, String> {
+fn kind(name: &str) -> Result<Kind> {
     let kinds = [Kind::Counter, Kind::Set, Kind::Map, Kind::GSet, Kind::Hll];
     let found = kinds.into_iter().find(|kind| kind_name(*kind) == name);
-    found.ok_or_else(|| format!("`datatype` must be one of {}", kinds.map(kind_name).join(", ")))
+    found.with_context(|| format!("`datatype` must be one of {}", kinds.map(kind_name).join(", ")))
 }
 
 impl Cell {
@@ -203,8 +201,8 @@ impl Cell {
 }
 
 impl Record {
-    fn of_json(line: Vec<u8>) -> Result<Self, String> {
-        let line = String::from_utf8(line).map_err(|_| "the file is not in UTF-8")?;
+    fn of_json(line: Vec<u8>) -> Result<Self> {
+        let line = String::from_utf8(line).map_err(|_| anyhow!("the file is not in UTF-8"))?;
         // Raw values keep the order of their fields, and all digits of their numbers.
         let fields: std::collections::BTreeMap<String, &RawValue> =
             serde_json::from_str(&line).map_err(|error| json_error(&error))?;
@@ -213,7 +211,7 @@ impl Record {
             let is_json = !value.get().starts_with('"');
             let text = if is_json { Ok(value.get().to_owned()) } else { serde_json::from_str(value.get()) };
             cells.push(Cell {
-                text: text.map_err(|_| format!("`{name}` is not valid Unicode"))?,
+                text: text.map_err(|_| anyhow!("`{name}` is not valid Unicode"))?,
                 name,
                 is_json,
             });
@@ -229,14 +227,14 @@ impl Record {
     }
 
     /// Fails if a column would be dropped, because an export does not have it.
-    fn checked(&self) -> Result<&Self, String> {
+    fn checked(&self) -> Result<&Self> {
         match self
             .cells
             .iter()
             .find(|cell| !COLUMNS.iter().any(|known| cell.name.eq_ignore_ascii_case(known)))
         {
             None => Ok(self),
-            Some(Cell { name, .. }) => Err(format!(
+            Some(Cell { name, .. }) => Err(anyhow!(
                 "unknown column `{name}`; ignore it with `--value-column value`, or store whole rows with `--key-column key`"
             )),
         }
@@ -251,18 +249,19 @@ impl Record {
         self.get(name).filter(|cell| !cell.text.is_empty() && !cell.is_null()).map(|cell| &*cell.text)
     }
 
-    fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>, String> {
+    fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>> {
         self.text(name).map(|text| self.decode(name, text)).transpose()
     }
 
-    fn decode(&self, column: &str, text: &str) -> Result<Vec<u8>, String> {
+    fn decode(&self, column: &str, text: &str) -> Result<Vec<u8>> {
         let mut encoded = self.text("base64").unwrap_or_default().split_whitespace();
-        if !encoded.clone().all(|name| COLUMNS.contains(&name)) {
-            return Err("`base64` must list the columns that are encoded, such as `value`".into());
-        }
+        ensure!(
+            encoded.clone().all(|name| COLUMNS.contains(&name)),
+            "`base64` must list the columns that are encoded, such as `value`"
+        );
         if !encoded.any(|name| name == column) {
             return Ok(text.into());
         }
-        BASE64_STANDARD.decode(text).map_err(|error| format!("`{column}` is not valid base64: {error}"))
+        BASE64_STANDARD.decode(text).map_err(|error| anyhow!("`{column}` is not valid base64: {error}"))
     }
 }

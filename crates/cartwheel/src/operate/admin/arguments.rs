@@ -1,5 +1,6 @@
 //! Argument parsing for `riak admin security`: `grant P,P on any to WHO`, `key=value` and `user/NAME`.
 
+use anyhow::{Result, anyhow, bail};
 use cartwheel_node::{Grant, Role, hash_password};
 
 pub fn list(text: &str) -> Vec<String> {
@@ -15,11 +16,11 @@ pub fn roles(text: &str) -> Vec<String> {
 }
 
 /// Parses `PERMISSIONS on any|TYPE [BUCKET] to|from ROLES`. The keywords are not case-sensitive.
-pub fn grant(words: &[String], preposition: &str) -> Result<Grant, String> {
+pub fn grant(words: &[String], preposition: &str) -> Result<Grant> {
     let verb = if preposition == "to" { "grant" } else { "revoke" };
     let wrong = || {
         let what = format!("{verb} PERMISSION[,PERMISSION] on any|TYPE [BUCKET] {preposition} WHO[,WHO]");
-        format!("security {verb}: expected {what}, where WHO is a user, a group, or all")
+        anyhow!("security {verb}: expected {what}, where WHO is a user, a group, or all")
     };
     let [permissions, on, scope @ .., to, who] = words else { return Err(wrong()) };
     if !on.eq_ignore_ascii_case("on") || !to.eq_ignore_ascii_case(preposition) {
@@ -34,13 +35,13 @@ pub fn grant(words: &[String], preposition: &str) -> Result<Grant, String> {
     Ok(Grant { permissions: list(permissions), bucket_type, bucket, roles: roles(who) })
 }
 
-pub fn role(name: &str, options: &[String]) -> Result<Role, String> {
+pub fn role(name: &str, options: &[String]) -> Result<Role> {
     let mut role = Role { name: roles(name).pop().unwrap_or_default(), ..Role::default() };
     for option in options {
         match option.split_once('=') {
             Some(("password", password)) => role.password_hash = Some(hash_password(password).to_string()),
             Some(("groups", groups)) => role.groups = Some(roles(groups).into_iter().collect()),
-            _ => return Err(format!("{option}: expected password=PASSWORD or groups=GROUP[,GROUP]")),
+            _ => bail!("{option}: expected password=PASSWORD or groups=GROUP[,GROUP]"),
         }
     }
     Ok(role)
@@ -64,7 +65,7 @@ mod tests {
         assert_eq!((one.bucket_type.as_deref(), one.bucket.as_deref()), (Some("default"), Some("carts")));
         assert_eq!(grant("p on maps to all").expect("a sentence").bucket_type.as_deref(), Some("maps"));
         for wrong in ["p any to all", "p on any all", "p on a b c to all", "p on any from all"] {
-            assert!(grant(wrong).expect_err(wrong).contains("expected grant"), "{wrong}");
+            assert!(grant(wrong).expect_err(wrong).to_string().contains("expected grant"), "{wrong}");
         }
     }
 

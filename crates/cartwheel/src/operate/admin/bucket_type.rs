@@ -1,11 +1,12 @@
 use std::process::ExitCode;
 
+use anyhow::Result;
 use cartwheel_node::{TypeReport, TypeRequest, describe_ignored_props};
 use serde_json::{Map, Value};
 
 use super::erlang::term;
 use crate::common::client::Client;
-use crate::common::output::{print_line, print_progress, print_refusal, print_success, warn};
+use crate::common::output::{print_line, print_refusal, print_success, warn};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -39,7 +40,7 @@ pub enum Command {
     },
 }
 
-pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
+pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
     let ([verb, doing, done], name, props) = match command {
         Command::List => return list(client).await,
         Command::Status { name } => return status(&name, client).await,
@@ -61,14 +62,14 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> 
     }
 }
 
-async fn list(client: &Client) -> Result<ExitCode, String> {
+async fn list(client: &Client) -> Result<ExitCode> {
     for TypeReport { name, active, .. } in client.get::<Vec<TypeReport>>("/cartwheel/types").await? {
         print_line(&format!("{name} ({})", if active { "active" } else { "not active" }));
     }
     Ok(ExitCode::SUCCESS)
 }
 
-async fn status(name: &str, client: &Client) -> Result<ExitCode, String> {
+async fn status(name: &str, client: &Client) -> Result<ExitCode> {
     let types: Vec<TypeReport> = client.get("/cartwheel/types").await?;
     let Some(bucket_type) = types.iter().find(|bucket_type| bucket_type.name == name) else {
         return print_refusal(&format!("{name} is not an existing bucket type"));

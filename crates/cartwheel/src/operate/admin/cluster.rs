@@ -1,5 +1,6 @@
 use std::process::ExitCode;
 
+use anyhow::{Context, Result};
 use cartwheel_node::{AdminAnswer, ChangeKind, ChangeReport, CommitRequest};
 use serde_json::{Map, Value};
 
@@ -51,13 +52,13 @@ pub enum Command {
     Clear,
 }
 
-pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
+pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
     let change = ChangeReport::new;
     let change = match command {
         Command::Status => return status::run(client, false).await,
         Command::Plan => return print_staged(client, false, &client.plan().await?).await,
         Command::Commit => {
-            let plan = client.plan().await?.plan.ok_or("no changes are staged")?;
+            let plan = client.plan().await?.plan.context("no changes are staged")?;
             let request = CommitRequest { plan: Some(plan.plan), force: false };
             let _: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
             return print_success(&"Cluster changes committed");
@@ -80,7 +81,7 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> 
     stage(client, false, &change).await
 }
 
-pub async fn stats(client: &Client) -> Result<ExitCode, String> {
+pub async fn stats(client: &Client) -> Result<ExitCode> {
     let stats: Map<String, Value> = client.get("/stats").await?;
     stats.iter().for_each(|(name, value)| print_line(&format!("{name} : {}", term(value))));
     Ok(ExitCode::SUCCESS)

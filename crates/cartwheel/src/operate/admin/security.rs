@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
+use anyhow::Result;
 use cartwheel_node::{GrantReport, RoleReport, SecurityReport, SecurityRequest, SourceReport};
 
 use super::arguments;
@@ -81,7 +82,7 @@ pub struct GranteeArgs {
     options: Vec<String>,
 }
 
-pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
+pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
     let role = |named: &GranteeArgs| arguments::role(&named.name, &named.options);
     let request = match command {
         Command::Enable => return enable(client).await,
@@ -108,7 +109,7 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> 
     }
 }
 
-async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, String> {
+async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode> {
     match client.try_post("/cartwheel/security", request).await? {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(why) => print_refusal(&why),
@@ -116,7 +117,7 @@ async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, St
 }
 
 /// Enables security, and warns operators that they now need credentials.
-async fn enable(client: &Client) -> Result<ExitCode, String> {
+async fn enable(client: &Client) -> Result<ExitCode> {
     // Fetch the report first, because the node may reject this request once security is enabled.
     let report: SecurityReport = client.get("/cartwheel/security").await?;
     let cluster = client.cluster().await?;
@@ -160,7 +161,7 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
     lines
 }
 
-fn show(command: Command, report: &SecurityReport) -> Result<ExitCode, String> {
+fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
     let SecurityReport { users, groups, .. } = report;
     let with_name = |roles: &[RoleReport], name: &str| -> Vec<RoleReport> {
         roles.iter().filter(|role| role.name == name).cloned().collect()

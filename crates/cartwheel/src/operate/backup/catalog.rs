@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use anyhow::{Error, Result, anyhow};
 use cartwheel_node::backups::{NodeBackup, PruneRequest};
 use cartwheel_store::size_of_tree;
 use indicatif::HumanBytes;
@@ -53,7 +54,7 @@ impl Catalog {
     }
 
     /// Finds the backups in `dir`, which may be one itself.
-    pub fn of_folder(dir: &Path) -> Result<Self, String> {
+    pub fn of_folder(dir: &Path) -> Result<Self> {
         let folders =
             if dir.join(MANIFEST).exists() { vec![dir.to_owned()] } else { backup_folder::subfolders(dir)? };
         let mut backups = Vec::new();
@@ -80,7 +81,7 @@ impl Catalog {
         Ok(Self::new(backups, Vec::new()))
     }
 
-    pub async fn of_nodes(client: &Client) -> Result<Self, String> {
+    pub async fn of_nodes(client: &Client) -> Result<Self> {
         let cluster = client.cluster().await?.cluster;
         let members = members(client).await?;
         let mut backups = BTreeMap::new();
@@ -106,8 +107,8 @@ impl Catalog {
         Ok(Self::new(backups.into_values().collect(), nodes))
     }
 
-    pub fn check_all_responded(&self) -> Result<(), String> {
-        self.nodes.iter().try_for_each(|node| node.clone().map(drop))
+    pub fn check_all_responded(&self) -> Result<()> {
+        self.nodes.iter().try_for_each(|node| node.clone().map(drop)).map_err(Error::msg)
     }
 
     pub fn table(&self) -> String {
@@ -135,10 +136,10 @@ impl Catalog {
     }
 
     /// Deletes `obsolete` backups, after verifying the newest complete one.
-    pub async fn delete(&self, obsolete: &[&Backup]) -> Result<(), String> {
+    pub async fn delete(&self, obsolete: &[&Backup]) -> Result<()> {
         let newest = obsolete.iter().filter_map(|backup| self.successors(backup).next());
         let newest: BTreeMap<_, _> = newest.map(|backup| (&backup.name, &backup.path)).collect();
-        let unverified = |why| format!("nothing was deleted, because the newest backup is not intact: {why}");
+        let unverified = |why| anyhow!("nothing was deleted, because the newest backup is not intact: {why}");
         if self.nodes.is_empty() {
             for path in newest.values() {
                 super::verify::verify_all(path).map_err(unverified)?;
@@ -152,13 +153,13 @@ impl Catalog {
         self.prune_on_nodes(keep, obsolete).await
     }
 
-    async fn prune_on_nodes(&self, keep: &str, obsolete: &[&Backup]) -> Result<(), String> {
+    async fn prune_on_nodes(&self, keep: &str, obsolete: &[&Backup]) -> Result<()> {
         let request = PruneRequest {
             keep: keep.to_owned(),
             delete: obsolete.iter().map(|backup| backup.name.clone()).collect(),
         };
         for node in &self.nodes {
-            let mut node = node.clone()?;
+            let mut node = node.clone().map_err(Error::msg)?;
             node.response_timeout = PRUNE_TIMEOUT;
             node.post::<()>("/cartwheel/backups/prune", &request).await?;
         }
@@ -167,12 +168,12 @@ impl Catalog {
 }
 
 /// Deletes only what `backup create` has written.
-fn delete_folder(dir: &Path) -> Result<(), String> {
+fn delete_folder(dir: &Path) -> Result<()> {
     let _lock = backup_folder::lock(dir)?;
     let Some(manifest) = Manifest::read(dir)? else { return Ok(()) };
     manifest.members.keys().try_for_each(|name| backup_folder::remove_member(dir, name))?;
     fs::remove_file(dir.join(MANIFEST))
-        .map_err(|error| format!("cannot delete {}: {error}", dir.display()))?;
+        .map_err(|error| anyhow!("cannot delete {}: {error}", dir.display()))?;
     if let Err(error) = fs::remove_dir(dir) {
         print_progress(&format!("cartwheel: the folder {} stays: {error}", dir.display()));
     }

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use bytesize::ByteSize;
 use cartwheel_core::anti_entropy::Leaf;
@@ -70,7 +71,7 @@ struct Backup<'a> {
 }
 
 /// Fails if `dir` has other files, which pruning could later mistake for part of the backup.
-pub fn check_folder(dir: &Path) -> Result<(), String> {
+pub fn check_folder(dir: &Path) -> Result<()> {
     if !dir.exists() || Manifest::read(dir)?.is_some() {
         return Ok(());
     }
@@ -79,14 +80,14 @@ pub fn check_folder(dir: &Path) -> Result<(), String> {
     if names.all(|name| name == "lost+found" || name.starts_with(MANIFEST)) {
         return Ok(());
     }
-    Err(format!(
+    Err(anyhow!(
         "{} is not empty; name a new folder, such as {}",
         dir.display(),
         dir.join("monday").display()
     ))
 }
 
-pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Result<ExitCode, String> {
+pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Result<ExitCode> {
     let dir = &args.dir;
     let began_ms = now_ms();
     let cluster = runtime.block_on(client.cluster())?;
@@ -95,11 +96,11 @@ pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Resul
     for member in runtime.block_on(members(client))? {
         match member.client(client).and_then(|client| runtime.block_on(Source::of(client))) {
             Ok(source) => _ = sources.insert(member.name, source),
-            Err(why) => _ = errors.insert(member.name, why),
+            Err(why) => _ = errors.insert(member.name, why.to_string()),
         }
     }
     if sources.is_empty() {
-        return Err(format!("no member can be copied: {}", errors.into_values().next().unwrap_or_default()));
+        bail!("no member can be copied: {}", errors.into_values().next().unwrap_or_default());
     }
     create_private_directory(dir).map_err(|error| cannot_write(dir, &error))?;
     let _lock = backup_folder::lock(dir)?;
@@ -119,7 +120,7 @@ pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Resul
     }
     let copied = backup.start().and_then(|()| backup.copy()).and_then(|()| backup.finish());
     backup.meter.bar.finish_and_clear();
-    copied.map_err(|why| format!("{why}; the backup is incomplete, so run the same command again"))?;
+    copied.map_err(|why| anyhow!("{why}; the backup is incomplete, so run the same command again"))?;
     backup.report(json)
 }
 
@@ -128,7 +129,7 @@ fn ring_of(cluster: &ClusterReport) -> String {
 }
 
 impl Source {
-    async fn of(client: Client) -> Result<Self, String> {
+    async fn of(client: Client) -> Result<Self> {
         let header: Header = client.post("/cartwheel/data/backup-header", &()).await?;
         Ok(Self {
             client,
@@ -141,13 +142,13 @@ impl Source {
 
 impl Backup<'_> {
     /// Adopts what an earlier run has copied, unless writes could have slipped past it.
-    fn resume(&mut self, mut earlier: Manifest) -> Result<(), String> {
+    fn resume(&mut self, mut earlier: Manifest) -> Result<()> {
         let dir = self.dir.display();
         if (&earlier.cluster, &earlier.identity) != (&self.manifest.cluster, &self.manifest.identity) {
-            return Err(format!("{dir} is a backup of another cluster; name a new folder"));
+            bail!("{dir} is a backup of another cluster; name a new folder");
         }
         if earlier.missing().is_empty() {
-            return Err(format!("{dir} is already a complete backup; name a new folder"));
+            bail!("{dir} is already a complete backup; name a new folder");
         }
         for (name, member) in earlier.members.iter_mut().filter(|(_, member)| member.copied.is_none()) {
             let source = self.sources.get(name);
@@ -179,7 +180,7 @@ impl Backup<'_> {
         Ok(())
     }
 
-    fn start(&mut self) -> Result<(), String> {
+    fn start(&mut self) -> Result<()> {
         self.manifest.write(self.dir)?;
         for name in self.manifest.missing() {
             if self.downloads.contains_key(&name) {
@@ -197,7 +198,7 @@ impl Backup<'_> {
         Ok(())
     }
 
-    fn copy(&mut self) -> Result<(), String> {
+    fn copy(&mut self) -> Result<()> {
         let clusters = self.downloads.values().map(|download| &download.cluster);
         let Some(cluster) = clusters.max_by_key(|cluster| cluster.ring.version()).cloned() else {
             return Ok(());
@@ -220,11 +221,10 @@ impl Backup<'_> {
                 let added = download.add(&tokens, |after| {
                     let request =
                         PageRequest { source: source.clone(), tokens: tokens.clone(), after: after.into() };
-                    let page = self.runtime.block_on(client.download(
-                        connection,
-                        "/cartwheel/data/backup-page",
-                        &request,
-                    ))?;
+                    let page = self
+                        .runtime
+                        .block_on(client.download(connection, "/cartwheel/data/backup-page", &request))
+                        .map_err(|error| error.to_string())?;
                     self.meter.add(page.len() as u64);
                     Ok(page)
                 });
@@ -234,19 +234,19 @@ impl Backup<'_> {
         Ok(())
     }
 
-    fn finish(&mut self) -> Result<(), String> {
+    fn finish(&mut self) -> Result<()> {
         for name in Vec::from_iter(self.downloads.keys().cloned()) {
             match self.runtime.block_on(self.sources[&name].client.cluster()) {
                 Ok(cluster) if ring_of(&cluster) == self.manifest.ring => {}
-                Ok(_) => return Err("the ring has changed".into()),
-                Err(why) => self.fail(&name, DownloadError::Source(why))?,
+                Ok(_) => bail!("the ring has changed"),
+                Err(why) => self.fail(&name, DownloadError::Source(why.to_string()))?,
             }
         }
         while let Some((name, download)) = self.downloads.pop_first() {
             self.meter.bar.set_message(format!("verifying {name}"));
             self.meter.add(0);
             let folder = member_folder(self.dir, &name);
-            let verified = download.finish().map_err(|error| format!("{}: {error}", folder.display()))?;
+            let verified = download.finish().map_err(|error| anyhow!("{}: {error}", folder.display()))?;
             if verified.damaged_records > 0 {
                 self.meter.say(&format!(
                     "warning: {name} has {}",
@@ -261,9 +261,9 @@ impl Backup<'_> {
     }
 
     /// Continues without a member that has failed. Returns an error if this machine has failed instead.
-    fn fail(&mut self, name: &str, error: DownloadError) -> Result<(), String> {
+    fn fail(&mut self, name: &str, error: DownloadError) -> Result<()> {
         let DownloadError::Source(why) = error else {
-            return Err(format!("cannot write {}: {error}", member_folder(self.dir, name).display()));
+            bail!("cannot write {}: {error}", member_folder(self.dir, name).display());
         };
         self.meter.say(&format!("continuing without {name}"));
         self.errors.insert(name.to_owned(), why);
@@ -272,7 +272,7 @@ impl Backup<'_> {
         self.manifest.write(self.dir)
     }
 
-    fn report(&self, json: bool) -> Result<ExitCode, String> {
+    fn report(&self, json: bool) -> Result<ExitCode> {
         let missing = self.manifest.missing();
         if json {
             print_line(&to_json(
@@ -291,10 +291,10 @@ impl Backup<'_> {
             }
         }
         if !missing.is_empty() {
-            return Err(format!(
+            bail!(
                 "the backup is incomplete: missing {}; run the same command again to complete it",
                 missing.join(", ")
-            ));
+            );
         }
         let request = RecordRequest { age_seconds: now_ms().saturating_sub(self.manifest.began_ms) / 1_000 };
         for (name, source) in &self.sources {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use anyhow::{Result, anyhow, bail};
 use cartwheel_store::{Store, VerifiedBackup};
 
 use crate::common::backup_folder::{Manifest, member_folder, node_backups};
@@ -11,9 +12,7 @@ use crate::common::output::{CommandResult, counted, print_success, report_failur
 pub fn run(backup: &Path) -> CommandResult {
     if !backup.is_dir() {
         let path = backup.display();
-        return Err(
-            format!("{path} is not a directory; specify one created by `cartwheel backup create`").into()
-        );
+        bail!("{path} is not a directory; specify one created by `cartwheel backup create`");
     }
     match verify_all(backup) {
         Ok(lines) => print_success(&lines.join("\n")),
@@ -22,7 +21,7 @@ pub fn run(backup: &Path) -> CommandResult {
 }
 
 /// Verifies the backup of each node in `dir`, and returns a line about each.
-pub fn verify_all(dir: &Path) -> Result<Vec<String>, String> {
+pub fn verify_all(dir: &Path) -> Result<Vec<String>> {
     let manifest = Manifest::read(dir)?;
     let bar = spinner("{human_pos} records checked in {msg}");
     let mut lines = Vec::new();
@@ -30,14 +29,14 @@ pub fn verify_all(dir: &Path) -> Result<Vec<String>, String> {
         let path = backup.display();
         bar.set_message(path.to_string());
         let verified = Store::verify(&backup, |records| bar.set_position(records)).map_err(|why| {
-            format!("{path} cannot be restored: {why}; copy it again, or use another backup")
+            anyhow!("{path} cannot be restored: {why}; copy it again, or use another backup")
         })?;
         if let Some(manifest) = &manifest {
             let copied = manifest.members.get(&verified.owner.node).and_then(|member| member.copied);
             if member_folder(dir, &verified.owner.node) != backup
                 || copied.map(|copied| copied.records) != verified.records
             {
-                return Err(format!("{path} does not belong to this backup; copy it again"));
+                bail!("{path} does not belong to this backup; copy it again");
             }
         }
         lines.push(format!("{path} {}", describe(&verified)));

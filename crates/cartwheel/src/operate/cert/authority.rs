@@ -8,6 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use anyhow::{Error, Result, anyhow, bail};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, SanType,
@@ -28,40 +29,34 @@ pub struct Authority {
 
 impl Authority {
     /// Creates a certificate authority in `dir` and returns the paths of the new files.
-    pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>, String> {
-        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+    pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>> {
+        let key = KeyPair::generate()?;
         // The id distinguishes this authority from others, which could otherwise have the same name.
         let id: String =
             key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}")).collect();
         let mut params = new_params(&format!("Cartwheel authority {id}"), days);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let certificate = params.self_signed(&key).map_err(|error| error.to_string())?;
+        let certificate = params.self_signed(&key)?;
         write_pair(dir, FILE_NAME, &certificate.pem(), &key.serialize_pem())
     }
 
-    pub fn open(dir: &Path) -> Result<Self, String> {
+    pub fn open(dir: &Path) -> Result<Self> {
         let [certificate, key] = ["pem", "key"].map(|end| dir.join(format!("{FILE_NAME}.{end}")));
         let pair = KeyPair::from_pem(&read(&key)?)
-            .map_err(|error| format!("{}: contains no private key: {error}", key.display()))?;
-        let unusable = |why: String| format!("{}: {why}", certificate.display());
+            .map_err(|error| anyhow!("{}: contains no private key: {error}", key.display()))?;
+        let unusable = |why: Error| anyhow!("{}: {why}", certificate.display());
         let verifier = Verifier::new(&read(&certificate)?, pair.public_key_raw()).map_err(unusable)?;
         let issuer = Issuer::from_ca_cert_der(&verifier.authority, pair)
-            .map_err(|error| unusable(format!("contains no CA certificate: {error}")))?;
+            .map_err(|error| unusable(anyhow!("contains no CA certificate: {error}")))?;
         Ok(Self { issuer, verifier })
     }
 
     /// Writes a new key and certificate to `dir` and returns their paths. `hosts` lists the hosts that
     /// clients use to reach a node, or is `None` for a client certificate.
-    pub fn issue(
-        &self,
-        name: &str,
-        hosts: Option<&[String]>,
-        days: u32,
-        dir: &Path,
-    ) -> Result<Vec<PathBuf>, String> {
+    pub fn issue(&self, name: &str, hosts: Option<&[String]>, days: u32, dir: &Path) -> Result<Vec<PathBuf>> {
         if name.is_empty() || name == FILE_NAME || name.contains(['/', '\\', '\0']) {
-            return Err(format!("{name:?} cannot be used as a file name next to {FILE_NAME}.pem"));
+            bail!("{name:?} cannot be used as a file name next to {FILE_NAME}.pem");
         }
         let mut params = new_params(name, days);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -73,15 +68,15 @@ impl Authority {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(|error| error.to_string())?;
+        let key = KeyPair::generate()?;
         let outlives_authority = params.not_after > self.verifier.expires;
         if outlives_authority {
             params.not_after = self.verifier.expires.into();
         }
-        let certificate = params.signed_by(&key, &self.issuer).map_err(|error| error.to_string())?;
+        let certificate = params.signed_by(&key, &self.issuer)?;
         let verified = self.verifier.verify(certificate.der(), name, hosts);
         verified.map_err(|why| {
-            format!("the certificate for {name:?} would not verify, so nothing was written: {why}")
+            anyhow!("the certificate for {name:?} would not verify, so nothing was written: {why}")
         })?;
         let files = write_pair(dir, name, &certificate.pem(), &key.serialize_pem())?;
         if outlives_authority {
@@ -105,33 +100,31 @@ fn new_params(common_name: &str, days: u32) -> CertificateParams {
     params
 }
 
-fn alternatives(name: &str, hosts: &[String]) -> Result<Vec<SanType>, String> {
+fn alternatives(name: &str, hosts: &[String]) -> Result<Vec<SanType>> {
     if !cartwheel_node::is_provable(name) {
-        return Err(format!(
-            "cannot issue a certificate for the node {name:?}; use only letters, digits, - and ."
-        ));
+        bail!("cannot issue a certificate for the node {name:?}; use only letters, digits, - and .");
     }
     let alternative = |host: &String| match host.parse::<IpAddr>() {
         Ok(address) => Ok(SanType::IpAddress(address)),
         Err(_) if cartwheel_node::is_provable(host) => dns(host),
-        Err(_) => Err(format!("--host {host:?}: not a valid host name or IP address")),
+        Err(_) => Err(anyhow!("--host {host:?}: not a valid host name or IP address")),
     };
     std::iter::once(dns(name)).chain(hosts.iter().filter(|host| *host != name).map(alternative)).collect()
 }
 
-fn dns(name: &str) -> Result<SanType, String> {
-    name.try_into().map(SanType::DnsName).map_err(|error: rcgen::Error| error.to_string())
+fn dns(name: &str) -> Result<SanType> {
+    Ok(SanType::DnsName(name.try_into()?))
 }
 
 /// Writes `NAME.pem` and `NAME.key` in `dir`, and returns their paths.
-fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Vec<PathBuf>, String> {
-    fs::create_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Vec<PathBuf>> {
+    fs::create_dir_all(dir).map_err(|error| anyhow!("{}: {error}", dir.display()))?;
     let [certificate_path, key_path] = ["pem", "key"].map(|end| dir.join(format!("{name}.{end}")));
     // Both files are checked before anything is written, because a new key is useless with an old
     // certificate.
     for path in [&certificate_path, &key_path] {
         if path.symlink_metadata().is_ok() {
-            return Err(format!("{}: already exists and will not be overwritten", path.display()));
+            bail!("{}: already exists and will not be overwritten", path.display());
         }
     }
     write(&key_path, key, 0o600)?;
@@ -139,14 +132,14 @@ fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Ve
     Ok(vec![certificate_path, key_path])
 }
 
-fn write(path: &Path, text: &str, mode: u32) -> Result<(), String> {
+fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
     let file = File::options().write(true).create_new(true).mode(mode).open(path);
     let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|error| format!("{}: {error}", path.display()))
+    written.map_err(|error| anyhow!("{}: {error}", path.display()))
 }
 
-fn read(path: &Path) -> Result<String, String> {
-    fs::read_to_string(path).map_err(|error| format!("{}: cannot be read: {error}", path.display()))
+fn read(path: &Path) -> Result<String> {
+    fs::read_to_string(path).map_err(|error| anyhow!("{}: cannot be read: {error}", path.display()))
 }
 
 #[cfg(test)]
@@ -168,7 +161,7 @@ mod tests {
         assert_eq!(mode(&dir.path().join("ca.key")) & 0o077, 0);
 
         let key = read(&files[1]).expect("the path exists");
-        let why = issue().expect_err("an existing certificate is not overwritten");
+        let why = issue().expect_err("an existing certificate is not overwritten").to_string();
         assert!(why.ends_with("n1.pem: already exists and will not be overwritten"), "{why}");
         assert_eq!(read(&files[1]).expect("the path exists"), key);
         assert!(Authority::make(dir.path(), 1).is_err());
@@ -186,7 +179,7 @@ mod tests {
         dir
     }
 
-    fn issue_in(dir: &Path, host: &str) -> Result<Vec<PathBuf>, String> {
+    fn issue_in(dir: &Path, host: &str) -> Result<Vec<PathBuf>> {
         Authority::open(dir)?.issue("n1", Some(&[host.to_owned()]), 397, dir)
     }
 
@@ -225,7 +218,7 @@ mod tests {
             (foreign_authority(only_example), "a.example", "would not verify"),
             (foreign_authority(|_| {}), "a.example.", "would not verify"),
         ] {
-            let why = issue_in(dir.path(), host).expect_err(words);
+            let why = issue_in(dir.path(), host).expect_err(words).to_string();
             assert!(why.contains(words), "{why}");
             assert_eq!(fs::read_dir(dir.path()).expect("the path exists").count(), 2, "{why}");
         }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
@@ -25,14 +26,14 @@ pub struct Verifier {
 
 impl Verifier {
     /// `pem` may contain several authorities. The one with `public_key` is the signer.
-    pub fn new(pem: &str, public_key: &[u8]) -> Result<Self, String> {
+    pub fn new(pem: &str, public_key: &[u8]) -> Result<Self> {
         let encoded: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
-        let encoded = encoded.map_err(|error| format!("contains no CA certificate: {error}"))?;
+        let encoded = encoded.map_err(|error| anyhow!("contains no CA certificate: {error}"))?;
         let all = encoded.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
         let own = (0..all.len())
             .filter(|index| all[*index].public_key().subject_public_key.data == public_key)
             .max_by_key(|index| rank(&all[*index]))
-            .ok_or("contains no certificate for the key in ca.key")?;
+            .context("contains no certificate for the key in ca.key")?;
         let chain = std::iter::successors(Some(&all[own]), |below| {
             let issuers = all
                 .iter()
@@ -44,7 +45,7 @@ impl Verifier {
         let mut verifier = Self { authority, expires, certifies_servers: true, certifies_clients: true };
         for certificate in chain.take(all.len()) {
             check_authority(certificate)
-                .map_err(|why| format!("the authority \"{}\" {why}", certificate.subject()))?;
+                .map_err(|why| anyhow!("the authority \"{}\" {why}", certificate.subject()))?;
             verifier.expires = verifier.expires.min(time(certificate.validity().not_after));
             if let Ok(Some(purposes)) = certificate.extended_key_usage() {
                 verifier.certifies_servers &= purposes.value.server_auth;
@@ -60,26 +61,15 @@ impl Verifier {
         certificate: &CertificateDer<'_>,
         name: &str,
         hosts: Option<&[String]>,
-    ) -> Result<(), String> {
-        if !self.certifies_clients {
-            return Err("the authority may not certify TLS clients".to_owned());
-        }
+    ) -> Result<()> {
+        ensure!(self.certifies_clients, "the authority may not certify TLS clients");
         if hosts.is_some() && !self.certifies_servers {
-            return Err("the authority may not certify TLS servers".to_owned());
+            bail!("the authority may not certify TLS servers");
         }
         let parsed = parse(certificate)?;
         if parsed.subject().to_string().eq_ignore_ascii_case(&parsed.issuer().to_string()) {
-            return Err("it has the same name as its authority".to_owned());
+            bail!("it has the same name as its authority");
         }
-        self.verify_with_rustls(certificate, name, hosts).map_err(|error| error.to_string())
-    }
-
-    fn verify_with_rustls(
-        &self,
-        certificate: &CertificateDer<'_>,
-        name: &str,
-        hosts: Option<&[String]>,
-    ) -> Result<(), Box<dyn std::error::Error>> {
         let mut roots = RootCertStore::empty();
         roots.add(self.authority.clone())?;
         let roots = Arc::new(roots);
@@ -96,9 +86,9 @@ impl Verifier {
     }
 }
 
-fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, String> {
+fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>> {
     let parsed = X509Certificate::from_der(certificate).map(|(_, parsed)| parsed);
-    parsed.map_err(|error| format!("contains no readable certificate: {error}"))
+    parsed.map_err(|error| anyhow!("contains no readable certificate: {error}"))
 }
 
 /// Ranks the certificates of a renewed authority: valid ones first, then by latest expiry.
@@ -110,7 +100,7 @@ fn time(at: ASN1Time) -> SystemTime {
     at.to_datetime().into()
 }
 
-fn check_authority(certificate: &X509Certificate<'_>) -> Result<(), String> {
+fn check_authority(certificate: &X509Certificate<'_>) -> Result<()> {
     let validity = certificate.validity();
     let now = ASN1Time::now();
     let may_sign =
@@ -118,14 +108,14 @@ fn check_authority(certificate: &X509Certificate<'_>) -> Result<(), String> {
     // A version 1 certificate has no extensions to mark it as an authority, and OpenSSL accepts it as a root.
     let is_old_root = certificate.version().0 == 0 && certificate.subject() == certificate.issuer();
     if !(may_sign && (certificate.is_ca() || is_old_root)) {
-        Err("may not sign certificates".to_owned())
+        Err(anyhow!("may not sign certificates"))
     } else if validity.not_after < now {
-        Err(format!(
+        Err(anyhow!(
             "has expired on {}; create a new one with `cartwheel cert authority`",
             validity.not_after
         ))
     } else if validity.not_before > now {
-        Err(format!("is not valid yet (valid from {}); check the clock", validity.not_before))
+        Err(anyhow!("is not valid yet (valid from {}); check the clock", validity.not_before))
     } else {
         Ok(())
     }

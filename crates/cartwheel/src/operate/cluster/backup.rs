@@ -2,12 +2,13 @@
 
 use std::process::ExitCode;
 
+use anyhow::{Result, bail};
 use cartwheel_node::{BackupReport, BackupRequest};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::common::client::Client;
-use crate::common::output::{counted, print_line, print_progress, report_failure, spinner, to_json, warn};
+use crate::common::output::{counted, print_line, report_failure, spinner, to_json, warn};
 use crate::common::survey::members;
 
 #[derive(Serialize)]
@@ -21,7 +22,7 @@ struct NodeBackup {
 
 /// Starts the backup on all members concurrently, because a key that is deleted between two backups may
 /// reappear after a restore.
-pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode, String> {
+pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode> {
     let mut running = JoinSet::new();
     for member in members(client).await? {
         let other_node = member.client(client);
@@ -34,8 +35,8 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
             .await;
             NodeBackup {
                 node,
-                kept: result == Ok(None),
-                error: result.as_ref().err().cloned(),
+                kept: matches!(result, Ok(None)),
+                error: result.as_ref().err().map(ToString::to_string),
                 backup: result.ok().flatten(),
             }
         });
@@ -44,7 +45,7 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
     let mut all = Vec::new();
     bar.set_length(running.len() as u64);
     while let Some(ended) = running.join_next().await {
-        all.push(ended.map_err(|error| error.to_string())?);
+        all.push(ended?);
         bar.inc(1);
     }
     bar.finish_and_clear();
@@ -61,7 +62,7 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
     let failed: Vec<&str> =
         all.iter().filter(|result| result.error.is_some()).map(|result| result.node.as_str()).collect();
     if all.iter().all(|result| result.kept) {
-        return Err(format!("the backup {name} already exists; choose another name"));
+        bail!("the backup {name} already exists; choose another name");
     }
     if failed.is_empty() {
         if all.iter().any(|result| result.kept) {

@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use anyhow::{Result, bail, ensure};
 use cartwheel_core::membership::{MemberCondition, StopCheck, member_name};
 use cartwheel_node::HealthReport;
 use http::Method;
@@ -44,7 +44,7 @@ pub async fn run(
     client: &Client,
     Args { name, wait, give_up_after, allow_few_homes }: Args,
     json: bool,
-) -> Result<ExitCode, String> {
+) -> Result<ExitCode> {
     let mut last = Vec::new();
     let mut all_ran_at = Instant::now();
     let (name, member, check, waits_for) = loop {
@@ -73,10 +73,10 @@ pub async fn run(
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     if waits_for.is_empty() && check.has_too_few_homes(&member) && !allow_few_homes {
-        return Err(format!(
+        bail!(
             "some keys have {} and lose their quorum if any home stops; use --allow-few-homes to accept that",
             counted(check.homes_min.into(), "home")
-        ));
+        );
     }
     let verdict = Verdict { node: name.clone(), ok: waits_for.is_empty(), waits_for };
     print_result(json, &verdict, |verdict| {
@@ -89,12 +89,10 @@ pub async fn run(
     Ok(success_if(verdict.ok))
 }
 
-fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String, String> {
+fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String> {
     let Some(name) = name else { return Ok(cluster.node.clone()) };
     let is_known = |name: &str| cluster.members.iter().any(|member| member.name == name);
-    if !is_known(name) {
-        return Err(format!("the cluster has no node {name:?}; `cartwheel cluster status` lists its nodes"));
-    }
+    ensure!(is_known(name), "the cluster has no node {name:?}; `cartwheel cluster status` lists its nodes");
     Ok(member_name(name, is_known))
 }
 

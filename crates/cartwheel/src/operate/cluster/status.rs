@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use anyhow::Result;
 use bytes::Bytes;
 use cartwheel_node::backups::LastBackups;
 use cartwheel_node::{ClusterReport, Endpoint, MemberHealth, MemberReport};
@@ -24,7 +25,7 @@ pub struct ClusterStatus {
     backed_up_at: LastBackups,
 }
 
-pub async fn run(client: &Client, json: bool) -> Result<ExitCode, String> {
+pub async fn run(client: &Client, json: bool) -> Result<ExitCode> {
     let cluster = client.cluster().await?;
     let (response, backups) = tokio::join!(
         client.send(Method::GET, "/cartwheel/cluster/health", Bytes::new()),

@@ -6,6 +6,7 @@ mod progress;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::Result;
 use cartwheel_node::MemberReport;
 use cartwheel_node::capacity::{Fit, SpaceReport};
 use indicatif::{MultiProgress, ProgressBar};
@@ -170,7 +171,7 @@ fn lack_of_space(survey: &Survey, space: &[SpaceReport]) -> Vec<String> {
     lines
 }
 
-pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, String> {
+pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode> {
     if watch {
         let last = wait_until_finished(client).await?;
         return print_result(json, &last, |_| {
@@ -193,7 +194,7 @@ pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, S
     })
 }
 
-async fn sample(client: &Client, rates: &mut Rates) -> Result<Survey, String> {
+async fn sample(client: &Client, rates: &mut Rates) -> Result<Survey> {
     // Take the timestamp first: responsive nodes reply immediately, however long the survey waits for the
     // others.
     let asked_at = Instant::now();
@@ -238,7 +239,7 @@ fn table(transfers: &Transfers) -> Table {
     table
 }
 
-async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
+async fn wait_until_finished(client: &Client) -> Result<Transfers> {
     let bars = ProgressBars::new();
     let mut last_printed = None;
     let mut doubtful_polls = 0;

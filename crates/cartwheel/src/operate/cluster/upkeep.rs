@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::{Context, Result, bail};
 use cartwheel_node::{DiskReport, Report, RoundReport, Rounds};
 use indicatif::{HumanBytes, ProgressBar};
 
@@ -13,7 +14,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Generous, because a node that finds damage reopens its store and does not respond in the meantime.
 const SILENCE_MAX: Duration = Duration::from_mins(10);
 
-pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode, String> {
+pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
     let bar = progress_bar(Some(0), "{bar:30} {bytes} of {total_bytes} checked ({elapsed})\n{msg}");
     let Pass { node, before, now, .. } = run(client, "/cartwheel/scrub", &bar, |disk| disk.scrubs).await?;
     let damaged = now.damaged_files.saturating_sub(before.damaged_files) as usize;
@@ -33,7 +34,7 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode, String> {
     Ok(success_if(damaged == 0))
 }
 
-pub async fn compact(client: &Client, json: bool) -> Result<ExitCode, String> {
+pub async fn compact(client: &Client, json: bool) -> Result<ExitCode> {
     let bar = progress_bar(None, "{spinner} compacting ({elapsed}) {msg}");
     let Pass { node, number, before, now } =
         run(client, "/cartwheel/compact", &bar, |disk| disk.compactions).await?;
@@ -47,11 +48,11 @@ pub async fn compact(client: &Client, json: bool) -> Result<ExitCode, String> {
         }
     };
     if has_failed {
-        return Err(format!(
+        bail!(
             "{node} could not compact its store completely, with {} free; its log has the cause. If it lacks \
              space, free some and try again",
             HumanBytes(now.free_bytes)
-        ));
+        );
     }
     // The files also include replaced tables that a reader still holds, and the output of the next merge.
     let [before, after] = [before, now].map(|disk| HumanBytes(disk.data_bytes.unwrap_or(disk.store_bytes)));
@@ -74,12 +75,12 @@ async fn run(
     path: &str,
     bar: &ProgressBar,
     rounds: fn(&DiskReport) -> Rounds,
-) -> Result<Pass, String> {
+) -> Result<Pass> {
     let patient = client.patient();
     let begin = async || patient.post::<RoundReport>(path, &()).await;
     let status = async |client: &Client| client.get::<Report>("/cartwheel/status").await;
     let Report { about, disk, .. } = status(&patient).await?;
-    let before = disk.ok_or_else(|| {
+    let before = disk.with_context(|| {
         format!("{} reports no disk status: its disk is hung or its release is too old", about.node)
     })?;
     let mut opening = (about.store, about.boot);

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anyhow::Result;
 use cartwheel_node::{ChangeKind, ChangeReport, MemberReport};
 
 use crate::common::client::Client;
 
-pub async fn of_changes(client: &Client, changes: &[ChangeReport]) -> Result<Vec<String>, String> {
+pub async fn of_changes(client: &Client, changes: &[ChangeReport]) -> Result<Vec<String>> {
     let members = client.cluster().await?.members;
     let mut warnings = Vec::new();
     for MemberReport { name, seen, .. } in &members {

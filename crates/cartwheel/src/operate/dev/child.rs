@@ -7,6 +7,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
+use anyhow::{Result, bail};
 use cartwheel_riak::ErrorCode;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{ChildStdin, Command};
@@ -65,7 +66,7 @@ impl Child {
 }
 
 /// Waits until the node accepts requests, or rejects them for a reason other than still starting.
-pub async fn wait_until_ready(http: SocketAddr, timeout: Duration) -> Result<(), String> {
+pub async fn wait_until_ready(http: SocketAddr, timeout: Duration) -> Result<()> {
     let deadline = Instant::now() + timeout;
     loop {
         let response = cartwheel_http::get(http, "/ready", RESPONSE_BYTES_MAX).await;
@@ -75,7 +76,7 @@ pub async fn wait_until_ready(http: SocketAddr, timeout: Duration) -> Result<(),
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return Err(format!("is not responding at http://{http}/ready"));
+            bail!("is not responding at http://{http}/ready");
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
+use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::ConfigFile;
 
 use super::node::{Node, config_path, load};
@@ -17,12 +18,7 @@ const NODES_MAX: u16 = 64;
 
 /// Writes all missing files and returns the nodes. In an existing cluster, the user's edits are kept, but the
 /// addresses follow `http_port` if it is given. To change the number of nodes, see [`add`].
-pub fn prepare(
-    dir: &Path,
-    nodes: Option<u16>,
-    http_port: Option<u16>,
-    with_tls: bool,
-) -> Result<Vec<Node>, String> {
+pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls: bool) -> Result<Vec<Node>> {
     let existing = count_nodes(dir);
     let with_tls = with_tls || tls::has_tls(dir);
     if let Some(nodes) = nodes.filter(|nodes| existing != 0 && existing != *nodes) {
@@ -47,9 +43,9 @@ pub fn prepare(
     }
     // Otherwise another cluster's nodes would respond in place of those that cannot start.
     if let Some(address) = nodes.iter().flat_map(|node| [node.http, node.pb, node.peer]).find(is_in_use) {
-        return Err(format!(
+        bail!(
             "{address} is in use, perhaps by another `cartwheel dev`; stop that program, or choose other ports with --http-port"
-        ));
+        );
     }
     if with_tls {
         nodes.iter_mut().try_for_each(|node| tls::create_certificate(dir, node))?;
@@ -62,8 +58,8 @@ pub fn prepare(
     Ok(nodes)
 }
 
-fn refusal(dir: &Path, why: &str) -> String {
-    format!("--data {}: {why}", dir.display())
+fn refusal(dir: &Path, why: &str) -> Error {
+    anyhow!("--data {}: {why}", dir.display())
 }
 
 fn is_in_use(address: &SocketAddr) -> bool {
@@ -76,7 +72,7 @@ fn count_nodes(dir: &Path) -> u16 {
 
 /// Writes the configuration for a node that has yet to join. Returns the node and the HTTP address of the
 /// first node.
-pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
+pub fn add(dir: &Path) -> Result<(Node, SocketAddr)> {
     let existing = count_nodes(dir);
     let first = config_path(dir, 1);
     if existing == 0 {
@@ -109,7 +105,7 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
     if let Some(name) = security.filter(|name| name.is_relative()) {
         let from = first.with_file_name(&name);
         let to = node.dir().join(&name);
-        fs::copy(&from, to).map_err(|error| format!("{}: {error}", from.display()))?;
+        fs::copy(&from, to).map_err(|error| anyhow!("{}: {error}", from.display()))?;
     }
     Ok((node, http))
 }

@@ -4,6 +4,7 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result, anyhow};
 use cartwheel_node::{ClientTls, ConfigFile, Member, PeerTls, Settings, create_private_directory};
 
 use crate::common::files;
@@ -25,10 +26,10 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn new(dir: &Path, index: u16, http_port: u16) -> Result<Self, String> {
+    pub fn new(dir: &Path, index: u16, http_port: u16) -> Result<Self> {
         let port = index.checked_mul(PORT_STEP).and_then(|offset| http_port.checked_add(offset));
         let ports = port.and_then(|http| Some((http.checked_sub(PB_OFFSET)?, http, http.checked_add(1)?)));
-        let (pb, http, peer) = ports.ok_or_else(|| {
+        let (pb, http, peer) = ports.with_context(|| {
             format!(
                 "--http-port {http_port}: the port must be at least {} and leave room for node {} (steps of {PORT_STEP})",
                 PB_OFFSET + 1,
@@ -61,7 +62,7 @@ impl Node {
         }
     }
 
-    pub fn updated_config(&self, nodes: &[Self]) -> Result<ConfigFile, String> {
+    pub fn updated_config(&self, nodes: &[Self]) -> Result<ConfigFile> {
         // Keep the paths in the file relative.
         let mut config = load(&self.config)?.relative_to(self.dir());
         // The list of founding members never changes, so nodes that were added later are not in it.
@@ -73,10 +74,10 @@ impl Node {
         Ok(ConfigFile { http: self.http, pb: Some(self.pb), peer: self.peer, ..config })
     }
 
-    pub fn write_config(&self, config: ConfigFile) -> Result<(), String> {
-        let io_error = |error: std::io::Error| format!("{}: {error}", self.config.display());
+    pub fn write_config(&self, config: ConfigFile) -> Result<()> {
+        let io_error = |error: std::io::Error| anyhow!("{}: {error}", self.config.display());
         let config = if self.https.is_some() { self.with_tls(config) } else { config };
-        let text = toml::to_string(&config).map_err(|error| error.to_string())?;
+        let text = toml::to_string(&config)?;
         create_private_directory(self.dir()).map_err(io_error)?;
         match fs::read_to_string(&self.config) {
             Ok(old) if old == text => Ok(()),
@@ -120,8 +121,8 @@ impl Node {
     }
 }
 
-pub fn load(config: &Path) -> Result<ConfigFile, String> {
-    Ok(Settings::load(config).map_err(|error| error.to_string())?.file)
+pub fn load(config: &Path) -> Result<ConfigFile> {
+    Ok(Settings::load(config)?.file)
 }
 
 pub fn config_path(dir: &Path, number: u16) -> PathBuf {

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 
+use anyhow::{Context, Result, anyhow};
 use cartwheel_node::create_private_directory;
 
 use super::node::Node;
@@ -17,15 +18,15 @@ pub fn has_tls(dir: &Path) -> bool {
 }
 
 /// Sets the HTTPS address of `node`, and creates its certificate if it has none.
-pub fn create_certificate(dir: &Path, node: &mut Node) -> Result<(), String> {
+pub fn create_certificate(dir: &Path, node: &mut Node) -> Result<()> {
     let port = node.http.port().checked_add(PORT_OFFSET);
-    let port = port.ok_or_else(|| format!("--http-port: too high for TLS at {}", node.name))?;
+    let port = port.with_context(|| format!("--http-port: too high for TLS at {}", node.name))?;
     node.https = Some(SocketAddr::new(node.http.ip(), port));
     if node.dir().join(format!("{}.pem", node.name)).exists() {
         return Ok(());
     }
     // Do this first, because the calls below would create missing directories readable by other users.
-    create_private_directory(node.dir()).map_err(|error| format!("{}: {error}", node.dir().display()))?;
+    create_private_directory(node.dir()).map_err(|error| anyhow!("{}: {error}", node.dir().display()))?;
     if !has_tls(dir) {
         Authority::make(&dir.join("tls"), AUTHORITY_DAYS)?;
     }

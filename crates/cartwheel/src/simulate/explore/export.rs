@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 use std::process::ExitCode;
 
+use anyhow::{Context, Result, anyhow};
 use cartwheel_explorer::playground::{Setup, pin};
 use cartwheel_sim::Report;
 use cartwheel_sim::scenario::PlantedBug;
@@ -30,18 +31,18 @@ impl Export {
         settings: &Settings,
         seed: u64,
         flaw: Option<PlantedBug>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self> {
         let flaw = flaw.map(|flaw| flaw.to_string()).unwrap_or_default();
-        let text = scenario::read(scenario)?.into_owned();
+        let text = scenario::read(scenario)?;
         let text = if settings.set.is_empty() { text } else { settings.apply(scenario, &text)?.to_string() };
         let setup = Setup { text, seed: seed.to_string(), flaw };
-        setup.parse().map_err(|error| format!("--export: {error}"))?;
+        setup.parse().map_err(|error| anyhow!("--export: {error}"))?;
         Ok(Self { playground: playground()?, setup })
     }
 
     pub fn write(&self, path: &Path, report: &Report) -> CommandResult {
         let page = pin(&self.playground, &self.setup, &report.trace_digest)
-            .ok_or_else(|| format!("{VARIABLE} is not a playground; `just playground` builds one"))?;
+            .with_context(|| format!("{VARIABLE} is not a playground; `just playground` builds one"))?;
         write_file(path, |out| out.write_all(page.as_bytes()))?;
         print_line(&format!(
             "exported      {}; it expects the trace digest {}",
@@ -52,13 +53,13 @@ impl Export {
     }
 }
 
-fn playground() -> Result<Cow<'static, str>, String> {
+fn playground() -> Result<Cow<'static, str>> {
     match std::env::var_os(VARIABLE).filter(|path| !path.is_empty()) {
         Some(path) => match std::fs::read_to_string(&path) {
             Ok(page) => Ok(page.into()),
-            Err(error) => Err(format!("{VARIABLE}={}: cannot read it: {error}", path.display())),
+            Err(error) => Err(anyhow!("{VARIABLE}={}: cannot read it: {error}", path.display())),
         },
-        None if BUILT_IN.is_empty() => Err(format!(
+        None if BUILT_IN.is_empty() => Err(anyhow!(
             "--export: this build does not include the simulator as WebAssembly. Run `just playground` in the same checkout, \
              and set {VARIABLE}=target/playground.html. Released binaries and `just dist` include it"
         )),

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
+use anyhow::Result;
 use cartwheel_explorer::WhatIf;
 use serde_json::{Value, json};
 
@@ -12,7 +13,7 @@ use crate::common::output::{print_line, shell_path};
 use crate::simulate::rerun;
 
 /// Writes a new file in `directory`, and returns the response for the page.
-pub fn save(mut what_if: WhatIf, directory: &Path) -> Result<Value, String> {
+pub fn save(mut what_if: WhatIf, directory: &Path) -> Result<Value> {
     std::fs::create_dir_all(directory).map_err(|error| cannot_write(directory, &error))?;
     let stem = name_of_run(&what_if.report.scenario, what_if.report.seed);
     let create = |number: u32| {

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use cartwheel_explorer::{Error, Explorer, Question};
 use http::header::{
@@ -45,7 +46,9 @@ impl Server {
         };
         if name == "save" {
             let saved = save(self.explorer.what_if(question).map_err(refusal)?, &self.directory);
-            return saved.map(|saved| saved.to_string()).map_err(|error| (StatusCode::BAD_REQUEST, error));
+            return saved
+                .map(|saved| saved.to_string())
+                .map_err(|error| (StatusCode::BAD_REQUEST, error.to_string()));
         }
         // Leave one core free for the user's other requests.
         let threads = crate::simulate::arguments::threads(None).saturating_sub(1).max(1);
@@ -55,14 +58,14 @@ impl Server {
 
 type Refusal = (StatusCode, String);
 
-pub fn bind(port: u16) -> Result<TcpListener, String> {
+pub fn bind(port: u16) -> Result<TcpListener> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
-        .map_err(|error| format!("--port {port}: {error}; choose another port or omit the option"))
+        .map_err(|error| anyhow!("--port {port}: {error}; choose another port or omit the option"))
 }
 
 pub fn serve(listener: TcpListener, explorer: Explorer, page: Bytes, directory: PathBuf) -> CommandResult {
     let secret = getrandom::u64().and_then(|high| Ok(u128::from(high) << 64 | u128::from(getrandom::u64()?)));
-    let secret = secret.map_err(|error| format!("cannot get random numbers from the system: {error}"))?;
+    let secret = secret.map_err(|error| anyhow!("cannot get random numbers from the system: {error}"))?;
     let server = Arc::new(Server { explorer, page, directory, prefix: format!("/{secret:032x}/") });
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use anyhow::{Result, bail};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Node;
@@ -61,13 +62,13 @@ impl Situation {
         at_ns: u64,
         asked_node: Option<&str>,
         history: &[(String, Vec<String>)],
-    ) -> Result<Self, String> {
+    ) -> Result<Self> {
         let recorded = recordings.recorded_nodes();
         if let Some(node) = asked_node
             && !recorded.values().any(|name| name == node)
         {
             let names: Vec<&str> = recorded.values().map(String::as_str).collect();
-            return Err(format!("--node {node}: no such node; expected one of {}", names.join(", ")));
+            bail!("--node {node}: no such node; expected one of {}", names.join(", "));
         }
         let key = asked_key.and_then(|(key, _)| locate_key(key, cores.values()));
         let mut nodes: Vec<NodeSituation> = recorded

@@ -3,6 +3,7 @@
 use std::str::FromStr;
 use std::time::SystemTime;
 
+use anyhow::{Result, anyhow};
 use cartwheel_sim::scenario::Span;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,11 +29,11 @@ impl FromStr for TimeArg {
 
 impl TimeArg {
     /// Returns the time since the start of the recordings. `base_us` is the wall-clock time of that start.
-    pub fn to_offset_ns(self, base_us: u64) -> Result<u64, String> {
+    pub fn to_offset_ns(self, base_us: u64) -> Result<u64> {
         match self {
             Self::SinceStart(span) => Ok(span.ns()),
             Self::WallClock(us) if us >= base_us => Ok((us - base_us).saturating_mul(1_000)),
-            Self::WallClock(us) => Err(format!(
+            Self::WallClock(us) => Err(anyhow!(
                 "{}: nothing is recorded before {}",
                 format_wall_time(us),
                 format_wall_time(base_us)
@@ -74,13 +75,13 @@ mod tests {
     #[test]
     fn times_are_durations_or_dates() {
         let when = |text: &str| text.parse::<TimeArg>();
-        assert_eq!(when("2.5s").unwrap().to_offset_ns(7), Ok(2_500_000_000));
+        assert_eq!(when("2.5s").unwrap().to_offset_ns(7).unwrap(), 2_500_000_000);
         let base_us = 1_764_361_981_000_000;
         assert_eq!(format_wall_time(base_us), "2025-11-28 20:33:01.000000 UTC");
         for text in ["2025-11-28T20:33:01.5Z", "2025-11-28 20:33:01.5"] {
-            assert_eq!(when(text).unwrap().to_offset_ns(base_us), Ok(500_000_000), "{text}");
+            assert_eq!(when(text).unwrap().to_offset_ns(base_us).unwrap(), 500_000_000, "{text}");
         }
-        let early = when("2025-11-28T20:33:00Z").unwrap().to_offset_ns(base_us).unwrap_err();
+        let early = when("2025-11-28T20:33:00Z").unwrap().to_offset_ns(base_us).unwrap_err().to_string();
         assert!(early.contains("nothing is recorded before 2025-11-28 20:33:01"), "{early}");
         assert!(when("yesterday").unwrap_err().contains("expected a time with a unit"));
     }

@@ -3,12 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use anyhow::Result;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use super::findings::{Failure, Findings, Retest};
 use crate::common::files;
 
-pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
+pub fn write(path: &Path, findings: &Findings<'_>) -> Result<()> {
     let status = findings.nothing_checked().map_or_else(TestCaseStatus::success, |reason| {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
         status.set_message(reason);
@@ -31,7 +32,7 @@ pub fn write_for_program(
     name: &str,
     result: &Result<cartwheel_app::Summary, Box<cartwheel_app::Failure>>,
     took: Duration,
-) -> Result<(), String> {
+) -> Result<()> {
     let mut case = TestCase::new(name, TestCaseStatus::success());
     case.set_time(took);
     match result {
@@ -46,13 +47,13 @@ pub fn write_for_program(
     write_cases(path, [case])
 }
 
-fn write_cases(path: &Path, cases: impl IntoIterator<Item = TestCase>) -> Result<(), String> {
+fn write_cases(path: &Path, cases: impl IntoIterator<Item = TestCase>) -> Result<()> {
     let mut suite = TestSuite::new("cartwheel fuzz");
     suite.add_property(("build", cartwheel_sim::BUILD));
     suite.add_test_cases(cases);
     let mut report = Report::new("cartwheel fuzz");
     report.add_test_suite(suite);
-    let text = report.to_string().map_err(|error| error.to_string())?;
+    let text = report.to_string()?;
     // Jenkins rejects a report with this attribute on `testsuites`, although it is allowed on each
     // `testsuite`.
     files::write(path, &text.replacen(" skipped=\"0\"", "", 1))

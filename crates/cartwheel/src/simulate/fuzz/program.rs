@@ -2,9 +2,9 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::{Error, Result};
 use cartwheel_app::internal::{DEFAULT_SCENARIO, Options, Owner, Settings, fuzz_command};
 use serde_json::json;
 
@@ -66,7 +66,7 @@ pub fn run(args: &Args) -> CommandResult {
     watch::catch_signals()?;
     warn_if_slow();
     let began = Instant::now();
-    let result = fuzz_command(&options, &settings)?;
+    let result = fuzz_command(&options, &settings).map_err(Error::msg)?;
     print_line(&match &result {
         Ok(summary) if args.json => to_json(&json!({ "verdict": "green", "summary": summary })),
         Err(failure) if args.json => to_json(&json!({ "verdict": "red", "failure": failure })),
@@ -82,13 +82,10 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(success_if(result.is_ok()))
 }
 
-fn settings(args: &Args) -> Result<Settings, String> {
+fn settings(args: &Args) -> Result<Settings> {
     let path = args.scenario.path().unwrap_or(Path::new(DEFAULT_SCENARIO));
-    let text = if path == DEFAULT_SCENARIO && !path.is_file() {
-        String::new()
-    } else {
-        scenario::read(path)?.to_string()
-    };
+    let text =
+        if path == DEFAULT_SCENARIO && !path.is_file() { String::new() } else { scenario::read(path)? };
     let changed = (!args.settings.set.is_empty()).then(|| args.settings.apply(path, &text)).transpose()?;
     let scenario_text = changed.map(|table| table.to_string());
     // The name must not depend on the working directory.

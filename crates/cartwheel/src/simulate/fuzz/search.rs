@@ -1,6 +1,5 @@
 //! The main loop of a campaign, with progress reporting.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
@@ -9,8 +8,7 @@ use cartwheel_sim::internal::corpus::Corpus;
 use cartwheel_sim::internal::fuzz::{Campaign, FailurePolicy, Fuzzer, Shard};
 use cartwheel_sim::internal::text::row;
 use cartwheel_sim::internal::triage::FailureKind;
-use cartwheel_sim::internal::{Counter, ReachedStates, Scenario};
-use cartwheel_sim::report::FeaturePairs;
+use cartwheel_sim::internal::{Counter, Scenario};
 
 use super::Args;
 use crate::common::output::{print_progress, progress_bar};

@@ -5,10 +5,9 @@
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use anyhow::Result;
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::fuzz::Campaign;
@@ -71,7 +70,7 @@ impl<'a> Triage<'a> {
         group: &mut Group,
         failure: &mut Failure<'_>,
         groups_left: usize,
-    ) -> Result<(), String> {
+    ) -> Result<()> {
         let groups_left = u32::try_from(groups_left).unwrap_or(u32::MAX);
         let report = failure.report;
         let scenario = self.scenario_of(report.seed);
@@ -137,12 +136,7 @@ impl<'a> Triage<'a> {
 
     /// Returns the command that runs `scenario` with many seeds. A swarm scenario is written to a file for
     /// this purpose.
-    fn retest(
-        &self,
-        scenario: &Scenario,
-        report: &Report,
-        recurrence: Option<Recurrence>,
-    ) -> Result<Retest, String> {
+    fn retest(&self, scenario: &Scenario, report: &Report, recurrence: Option<Recurrence>) -> Result<Retest> {
         let mut text = None;
         let path = match self.args.scenario.path() {
             _ if self.campaign.mutants.contains_key(&report.seed) => self.args.mutant_path(report.seed),

@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use anyhow::{Context, Result};
+
 use super::label::Label;
 use super::plot::PlotArgs;
 use super::samples::Samples;
@@ -52,11 +54,11 @@ pub struct Combinations<'a> {
 
 impl ComparisonArgs {
     /// Validates the column names before any runs.
-    pub fn check(&self, columns: &[Column]) -> Result<(), String> {
+    pub fn check(&self, columns: &[Column]) -> Result<()> {
         self.column.iter().try_for_each(|name| Quantity::find("--column", name, columns).map(drop))
     }
 
-    pub fn print(&self, frame: &Frame) -> Result<(), String> {
+    pub fn print(&self, frame: &Frame) -> Result<()> {
         let Some(combinations) = Combinations::of(frame) else { return Ok(()) };
         let mut quantities = self.quantities(frame, &USUAL_COLUMNS)?;
         for quantity in quantities.iter_mut().filter(|_| self.column.is_empty()) {
@@ -83,11 +85,11 @@ impl ComparisonArgs {
     }
 
     /// Draws the plot. `samples` is empty for a merged table.
-    pub fn draw(&self, frame: &Frame, samples: &Samples, title: &str) -> Result<(), String> {
+    pub fn draw(&self, frame: &Frame, samples: &Samples, title: &str) -> Result<()> {
         self.plot.draw(frame, &self.quantities(frame, &USUAL_COLUMNS[..1])?, samples, title)
     }
 
-    fn quantities<'a>(&'a self, frame: &Frame, usual: &[&'a str]) -> Result<Vec<Quantity<'a>>, String> {
+    fn quantities<'a>(&'a self, frame: &Frame, usual: &[&'a str]) -> Result<Vec<Quantity<'a>>> {
         if self.column.is_empty() {
             return Ok(usual
                 .iter()
@@ -100,10 +102,10 @@ impl ComparisonArgs {
 
 impl<'a> Quantity<'a> {
     /// `option` is the one that gave the name, for the error message.
-    pub fn find(option: &str, name: &'a str, columns: &[Column]) -> Result<Self, String> {
+    pub fn find(option: &str, name: &'a str, columns: &[Column]) -> Result<Self> {
         let numbers = || columns.iter().enumerate().filter(|(_, column)| column.kind != Kind::Text);
         let position = |name: &str| {
-            numbers().find(|(_, column)| column.name == name).map(|(index, _)| index).ok_or_else(|| {
+            numbers().find(|(_, column)| column.name == name).map(|(index, _)| index).with_context(|| {
                 let similarity = |column: &Column| strsim::jaro_winkler(name, &column.name);
                 let nearest = numbers()
                     .map(|(_, column)| column)

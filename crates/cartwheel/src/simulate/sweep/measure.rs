@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use cartwheel_sim::internal::{Counter, Promise};
 use cartwheel_sim::report::{
-    Exemption, Guarantee, Measurements, NodeLoad, Quantiles, Report, Requests, Ruling, Service, Traffic,
+    Exemption, Guarantee, NodeLoad, Quantiles, Report, Requests, Ruling, Service, Traffic,
 };
 
 use crate::simulate::data_file::frame::{Cell, Column, Kind, count};

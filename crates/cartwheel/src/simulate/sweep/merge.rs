@@ -6,6 +6,8 @@ mod input;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result, bail};
+
 use self::input::Input;
 use super::comparison::ComparisonArgs;
 use super::measure::measures;
@@ -28,7 +30,7 @@ pub struct Args {
     pub comparison: ComparisonArgs,
 }
 
-pub fn run(args: &Args) -> Result<Frame, String> {
+pub fn run(args: &Args) -> Result<Frame> {
     data_file::check(&args.output, args.force)?;
     let frame = merge(&args.inputs.iter().map(|path| Input::read(path)).collect::<Result<Vec<_>, _>>()?)?;
     warn_of_several_builds(&frame);
@@ -50,13 +52,16 @@ fn warn_of_several_builds(frame: &Frame) {
     }
 }
 
-fn merge(inputs: &[Input]) -> Result<Frame, String> {
+fn merge(inputs: &[Input]) -> Result<Frame> {
     check_column_names(inputs)?;
     let metadata = common_metadata(inputs)?;
-    let model =
-        inputs.iter().find(|input| !input.metadata.is_empty()).or(inputs.first()).ok_or("no input tables")?;
+    let model = inputs
+        .iter()
+        .find(|input| !input.metadata.is_empty())
+        .or(inputs.first())
+        .context("no input tables")?;
     if model.position(RUN).is_none() {
-        return Err(format!("{}: no integer column `{RUN}`", model.path.display()));
+        bail!("{}: no integer column `{RUN}`", model.path.display());
     }
     let measures: Vec<Column> = measures().into_iter().map(|measure| measure.column).collect();
     let column = |name: &String| match measures.iter().find(|measure| measure.name == *name) {
@@ -68,16 +73,16 @@ fn merge(inputs: &[Input]) -> Result<Frame, String> {
     for input @ Input { path, .. } in inputs {
         for (row, (place, _)) in input.typed_rows(&columns)?.into_iter().zip(&input.rows) {
             let run =
-                row[0].as_i64().ok_or_else(|| format!("{}: a row without `{RUN}`", place.within(path)))?;
+                row[0].as_i64().with_context(|| format!("{}: a row without `{RUN}`", place.within(path)))?;
             if let Some((other, _)) = rows.insert(run, (path, row)) {
-                return Err(format!("{} and {}: both have run {run}", other.display(), path.display()));
+                bail!("{} and {}: both have run {run}", other.display(), path.display());
             }
         }
     }
     Ok(Frame { columns, rows: rows.into_values().map(|(_, row)| row).collect(), metadata })
 }
 
-fn check_column_names(inputs: &[Input]) -> Result<(), String> {
+fn check_column_names(inputs: &[Input]) -> Result<()> {
     let Some((first, rest)) = inputs.split_first() else { return Ok(()) };
     let missing_column = |from: &Input, other: &Input| {
         let name = other.names.iter().find(|name| from.position(name).is_none())?;
@@ -86,14 +91,14 @@ fn check_column_names(inputs: &[Input]) -> Result<(), String> {
     for other in rest {
         let both = format!("{} and {}", first.path.display(), other.path.display());
         if let Some(missing) = missing_column(other, first).or_else(|| missing_column(first, other)) {
-            return Err(format!("{both} differ: {missing}"));
+            bail!("{both} differ: {missing}");
         }
     }
     for input in inputs {
         if let Some((_, name)) =
             input.names.iter().enumerate().find(|(index, name)| input.position(name) != Some(*index))
         {
-            return Err(format!("{}: two columns have the name `{name}`", input.path.display()));
+            bail!("{}: two columns have the name `{name}`", input.path.display());
         }
     }
     Ok(())
@@ -118,7 +123,7 @@ fn usual_order<'a>(input: &'a Input, measures: &[Column]) -> Vec<&'a String> {
 
 /// Returns the metadata shared by the tables, ignoring those that have none. Fails if they belong to
 /// different sweeps.
-fn common_metadata(inputs: &[Input]) -> Result<Metadata, String> {
+fn common_metadata(inputs: &[Input]) -> Result<Metadata> {
     let mut known = inputs.iter().filter(|input| !input.metadata.is_empty());
     let Some(first) = known.next() else { return Ok(Metadata::new()) };
     for other in known {
@@ -130,7 +135,7 @@ fn common_metadata(inputs: &[Input]) -> Result<Metadata, String> {
         if let Some(difference) = first.metadata.iter().find_map(differs) {
             let first = first.path.display();
             let other = other.path.display();
-            return Err(format!("{first} and {other} come from different sweeps: {difference}"));
+            bail!("{first} and {other} come from different sweeps: {difference}");
         }
     }
     Ok(first.metadata.clone())
@@ -189,7 +194,7 @@ mod tests {
         };
         let inputs: Result<Vec<_>, _> = files.into_iter().zip(["a", "b", "c"]).map(input).collect();
         let folder = format!("{}/", directory.path().display());
-        inputs.and_then(|inputs| merge(&inputs)).map_err(|error| error.replace(&folder, ""))
+        inputs.and_then(|inputs| merge(&inputs)).map_err(|error| error.to_string().replace(&folder, ""))
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context, Result, bail};
 use cartwheel_sim::internal::Scenario;
 
 use super::measure::{Measure, measures};
@@ -41,28 +42,24 @@ pub struct Plan {
 impl Plan {
     /// Loads the scenario for every combination up front, so that an invalid setting is not discovered hours
     /// later.
-    pub fn new(paths: &[PathBuf], args: &SweepArgs) -> Result<Self, String> {
+    pub fn new(paths: &[PathBuf], args: &SweepArgs) -> Result<Self> {
         let seeds = args.seeds.clone();
         let varied = &[&args.vary[..], &args.with].concat();
         if let Some(other) = args.with.iter().find(|other| other.values.len() != varied[0].values.len()) {
-            return Err(format!("--with {}: it needs as many values as the first --vary", other.path()));
+            bail!("--with {}: it needs as many values as the first --vary", other.path());
         }
         let is_repeated =
             |&index: &usize| varied[..index].iter().any(|other| other.path() == varied[index].path());
         if let Some(twice) = (1..varied.len()).find(is_repeated) {
-            return Err(format!("--vary {}: specified twice", varied[twice].path()));
+            bail!("--vary {}: specified twice", varied[twice].path());
         }
         for (index, whole) in varied.iter().enumerate() {
             if let Some(part) = varied[..index].iter().find(|earlier| whole.contains(earlier)) {
-                return Err(format!(
-                    "--vary {}: it would overwrite {}; specify it first",
-                    whole.path(),
-                    part.path()
-                ));
+                bail!("--vary {}: it would overwrite {}; specify it first", whole.path(), part.path());
             }
         }
         if i64::try_from(seeds.end).is_err() {
-            return Err(format!("--seeds: {} is too large; the limit is {}", seeds.end, i64::MAX));
+            bail!("--seeds: {} is too large; the limit is {}", seeds.end, i64::MAX);
         }
         let mut files = paths.iter().map(|path| File::read(path)).collect::<Result<Vec<_>, _>>()?;
         let names = names(paths)?;
@@ -182,8 +179,8 @@ struct File<'a> {
 }
 
 impl<'a> File<'a> {
-    fn read(path: &'a Path) -> Result<Self, String> {
-        let text = scenario::read(path)?.into_owned();
+    fn read(path: &'a Path) -> Result<Self> {
+        let text = scenario::read(path)?;
         crate::common::files::protect_input(path, "the scenario");
         scenario::parse(path, &text).iter().for_each(scenario::warn_of_other_build);
         Ok(Self { path, text, requests: RequestFiles::in_folder(directory(path)) })
@@ -191,7 +188,7 @@ impl<'a> File<'a> {
 }
 
 /// Returns the values of the [`SCENARIO`] column, or nothing for a single file.
-fn names(paths: &[PathBuf]) -> Result<Vec<String>, String> {
+fn names(paths: &[PathBuf]) -> Result<Vec<String>> {
     if paths.len() == 1 {
         return Ok(Vec::new());
     }
@@ -201,7 +198,7 @@ fn names(paths: &[PathBuf]) -> Result<Vec<String>, String> {
     [stems.collect::<Vec<String>>(), whole.collect()]
         .into_iter()
         .find(are_distinct)
-        .ok_or_else(|| "a scenario occurs twice".into())
+        .context("a scenario occurs twice")
 }
 
 fn columns(varied: &[VariedSetting], has_several_files: bool, measures: &[Measure]) -> Vec<Column> {
@@ -240,12 +237,12 @@ fn metadata(files: &[File<'_>], args: &SweepArgs, rows: u64) -> Metadata {
 }
 
 /// Each combination contains the index of a value for each setting.
-fn combinations(varied: &[VariedSetting]) -> Result<Vec<Vec<usize>>, String> {
+fn combinations(varied: &[VariedSetting]) -> Result<Vec<Vec<usize>>> {
     let mut all = vec![Vec::new()];
     for vary in varied {
         let values = vary.values.len();
         if all.len().saturating_mul(values) > COMBINATIONS_MAX {
-            return Err(format!("--vary: too many combinations; the limit is {COMBINATIONS_MAX}"));
+            bail!("--vary: too many combinations; the limit is {COMBINATIONS_MAX}");
         }
         let with_each = |one: &Vec<usize>| (0..values).map(|index| [&one[..], &[index]].concat()).collect();
         all = all.iter().flat_map::<Vec<_>, _>(with_each).collect();

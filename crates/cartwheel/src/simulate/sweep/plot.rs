@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use anyhow::{Context, Result, anyhow, bail};
 use cartwheel_plot::{COLOURS, Figure, Panel, Point, Scale, Series, Style};
 
 use super::categories;
@@ -43,39 +44,37 @@ enum Axis {
 
 impl PlotArgs {
     /// Validates the options before any runs. `dimensions` holds the number of values of each setting.
-    pub fn check(&self, columns: &[Column], dimensions: &[usize]) -> Result<(), String> {
+    pub fn check(&self, columns: &[Column], dimensions: &[usize]) -> Result<()> {
         let Some(path) = &self.plot else { return Ok(()) };
         for name in self.cdf.iter().filter(|name| !is_of_requests(name)) {
             Quantity::find("--cdf", name, columns)
-                .map_err(|why| format!("{why}; for requests: get_latency_us, put_latency_us, behind_us"))?;
+                .map_err(|why| anyhow!("{why}; for requests: get_latency_us, put_latency_us, behind_us"))?;
         }
         if self.over_time || !self.cdf.is_empty() {
             let lines: usize = dimensions.iter().product();
             if lines > COLOURS {
-                return Err(format!(
-                    "--plot: each of the {lines} combinations needs a line; the limit is {COLOURS}"
-                ));
+                bail!("--plot: each of the {lines} combinations needs a line; the limit is {COLOURS}");
             }
         } else {
             let (_, others) = dimensions
                 .split_first()
-                .ok_or("--plot: no setting is varied, so there is nothing to plot against; add --vary")?;
+                .context("--plot: no setting is varied, so there is nothing to plot against; add --vary")?;
             let lines: usize = others.iter().product();
             if lines > COLOURS {
-                return Err(format!(
+                bail!(
                     "--plot: the settings after the first --vary need {lines} lines; the limit is {COLOURS}; put the setting with the \
                      most values first"
-                ));
+                );
             }
         }
         files::check_plot(path)
     }
 
     /// Like [`Self::check`], for a table read from files.
-    pub fn check_for_table(&self, columns: &[Column]) -> Result<(), String> {
+    pub fn check_for_table(&self, columns: &[Column]) -> Result<()> {
         let option = self.cdf.iter().find(|name| is_of_requests(name)).map(|name| format!("--cdf {name}"));
         match option.or_else(|| self.over_time.then(|| "--over-time".into())) {
-            Some(option) => Err(format!(
+            Some(option) => Err(anyhow!(
                 "{option}: a table has only one row per run; pass this option to the sweep itself"
             )),
             None => self.check(columns, &[1]),
@@ -92,11 +91,11 @@ impl PlotArgs {
         quantities: &[Quantity<'_>],
         samples: &Samples,
         title: &str,
-    ) -> Result<(), String> {
+    ) -> Result<()> {
         let Some(path) = &self.plot else { return Ok(()) };
         let needs_setting = !self.over_time && self.cdf.is_empty();
         let combinations = Combinations::of(frame).filter(|all| !needs_setting || !all.settings.is_empty());
-        let combinations = combinations.ok_or("--plot: the table has no runs with a varied setting")?;
+        let combinations = combinations.context("--plot: the table has no runs with a varied setting")?;
         let mut figure = Figure { title: title.to_owned(), panels: Vec::new() };
         if self.over_time {
             let courses = samples.courses();
@@ -124,13 +123,11 @@ impl PlotArgs {
         if self.log.contains(&axis) { logarithmic } else { otherwise }
     }
 
-    fn means(&self, combinations: &Combinations<'_>, quantity: &Quantity<'_>) -> Result<Panel, String> {
+    fn means(&self, combinations: &Combinations<'_>, quantity: &Quantity<'_>) -> Result<Panel> {
         let (x_label, x, places) = combinations.horizontal_axis();
         let has_names = matches!(x, Scale::Names(_));
         if has_names && self.log.contains(&Axis::X) {
-            return Err(format!(
-                "--log x: the values of \"{x_label}\" are not all numbers; omit this option"
-            ));
+            bail!("--log x: the values of \"{x_label}\" are not all numbers; omit this option");
         }
         let unknown = Estimate { mean: f64::NAN, margin: None };
         let estimates: Vec<_> =
@@ -161,12 +158,7 @@ impl PlotArgs {
         })
     }
 
-    fn distributions(
-        &self,
-        combinations: &Combinations<'_>,
-        name: &str,
-        samples: &Samples,
-    ) -> Result<Panel, String> {
+    fn distributions(&self, combinations: &Combinations<'_>, name: &str, samples: &Samples) -> Result<Panel> {
         let of_requests = REQUEST_QUANTITIES.iter().find(|quantity| quantity.name == name);
         let mut distributions = Vec::new();
         for runs in &combinations.runs {

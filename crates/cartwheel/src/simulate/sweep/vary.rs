@@ -1,5 +1,6 @@
 //! Parsing of `--vary PATH=VALUES`, the settings that differ between the runs of a sweep.
 
+use anyhow::{Context, Result};
 use cartwheel_sim::internal::sections_with;
 use std::fmt;
 use std::str::FromStr;
@@ -110,7 +111,7 @@ impl VariedSetting {
     }
 
     /// Applies value `index` to a scenario. Validating the result is left to the loader.
-    pub fn apply(&self, index: usize, scenario: &mut Value) -> Result<(), String> {
+    pub fn apply(&self, index: usize, scenario: &mut Value) -> Result<()> {
         if let Some(key) = self.workload_key() {
             remove_from_workload(scenario, key);
         }
@@ -119,7 +120,7 @@ impl VariedSetting {
             let is_last = depth == self.path.len();
             place = child(place, step)
                 .filter(|value| is_last || value.is_table() || value.is_array())
-                .ok_or_else(|| self.not_found(step))?;
+                .with_context(|| self.not_found(step))?;
         }
         *place = self.values[index].clone();
         Ok(())

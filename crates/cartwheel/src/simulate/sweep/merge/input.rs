@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_tables::csv_file::unguarded;
 use cartwheel_tables::number::{EXACT_FLOAT_MAX, Notation, NumberError};
 use cartwheel_tables::{Place, Rows, Value};
@@ -23,16 +24,16 @@ pub struct Input {
 }
 
 impl Input {
-    pub fn read(path: &Path) -> Result<Self, String> {
-        let mut file = Rows::open(path, |name| [RUN, "seed"].contains(&name))?;
+    pub fn read(path: &Path) -> Result<Self> {
+        let mut file = Rows::open(path, |name| [RUN, "seed"].contains(&name)).map_err(Error::msg)?;
         let columns =
             Vec::from_iter((0..file.names().len()).filter(|index| !is_index(&file.names()[*index])));
-        file.select(&columns)?;
+        file.select(&columns).map_err(Error::msg)?;
         let notation = file.notation(&columns);
         let mut rows = Vec::new();
-        while file.advance()? {
+        while file.advance().map_err(Error::msg)? {
             if file.is_short() {
-                return Err(format!("{}: the row ends before the last column", file.place().within(path)));
+                bail!("{}: the row ends before the last column", file.place().within(path));
             }
             let cell = |column: &usize| match file.value(*column) {
                 Value::Null => Cell::Null,
@@ -79,7 +80,7 @@ impl Input {
     }
 
     /// Converts the rows to the types of `columns`, all of which must be present.
-    pub fn typed_rows(&self, columns: &[Column]) -> Result<Vec<Vec<Cell>>, String> {
+    pub fn typed_rows(&self, columns: &[Column]) -> Result<Vec<Vec<Cell>>> {
         let places = Vec::from_iter(columns.iter().filter_map(|column| self.position(&column.name)));
         let row = |(place, row): &(Place, Vec<Cell>)| {
             let cell = |(Column { name, kind }, index): (&Column, &usize)| {
@@ -89,7 +90,7 @@ impl Input {
                     MISSED_FAULTS if value(&cell).is_missing() => Ok(Cell::Null),
                     _ => Ok(cell),
                 });
-                cell.map_err(|problem| place.wrong(&self.path, name, value(&row[*index]), &problem))
+                cell.map_err(|problem| anyhow!(place.wrong(&self.path, name, value(&row[*index]), &problem)))
             };
             columns.iter().zip(&places).map(cell).collect()
         };

@@ -59,7 +59,7 @@ fn a_value_is_set_at_its_path() {
     let expected = "[cluster]\nn = 3\nr = 2\n[network]\nloss = 0.5\n[[fault]]\ncrash = { node = 4 }";
     assert_eq!(scenario, table(expected));
     let nowhere = vary("fault[1].crash.node=4").apply(0, &mut scenario).unwrap_err();
-    assert_eq!(nowhere, "fault[1].crash.node: there is no [1] in the scenario");
+    assert_eq!(nowhere.to_string(), "fault[1].crash.node: there is no [1] in the scenario");
     assert!(vary("cluster.n.x=4").apply(0, &mut scenario).is_err());
 }
 
