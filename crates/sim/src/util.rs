@@ -2,6 +2,7 @@
 
 pub(crate) mod lookup;
 pub(crate) mod node_index;
+pub mod parallel;
 pub mod words;
 
 /// Defines enums, and in the module `released` their frozen copies, which lack the variants under `added`.

@@ -9,9 +9,10 @@ use std::hash::{BuildHasher, RandomState};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use anyhow::{Error, Result, anyhow};
 use cartwheel_node::data::{
-    ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, PropsLine, ReplaceOutcome, ReplaceRequest,
-    UserBytes, Window,
+    ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, ReplaceOutcome, ReplaceRequest, UserBytes,
+    Window,
 };
 use indicatif::ProgressBar;
 use serde::Serialize;
@@ -20,13 +21,13 @@ use serde::de::DeserializeOwned;
 use self::summary::{ListedKey, Replacing, Summary};
 use super::export_file::{self, Line};
 use super::input::Input;
-use super::names::{Bucket, NameArgs, bucket_name, name, warn};
+use super::names::{Bucket, NameArgs, bucket_name, name};
 use super::pages::{self, Pages};
 use super::plain::{self, Columns, Format};
 use crate::common::client::Client;
 use crate::common::duration::{date, moment_us};
 use crate::common::output::{
-    BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, spinner, to_json,
+    BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, spinner, to_json, warn,
 };
 
 /// A batch is sent as soon as it reaches this size.
@@ -68,12 +69,12 @@ pub struct Args {
 }
 
 enum Stop {
-    BadInput(String),
-    Failed(String),
+    BadInput(Error),
+    Failed(Error),
 }
 
-impl From<String> for Stop {
-    fn from(why: String) -> Self {
+impl From<Error> for Stop {
+    fn from(why: Error) -> Self {
         Self::Failed(why)
     }
 }
@@ -85,7 +86,7 @@ enum File {
 
 impl File {
     async fn open(client: &Client, args: &Args, mut input: Input) -> Result<Self, Stop> {
-        let refuse = |why: &str| Err(Stop::BadInput(why.into()));
+        let refuse = |why: &str| Err(Stop::BadInput(anyhow!("{why}")));
         if args.since > args.until {
             return refuse("--since is later than --until");
         }
@@ -103,7 +104,7 @@ impl File {
             }
             Format::Export => Ok(Self::Export(Box::new(export_file::Reader::new(input)))),
             format => {
-                let props: Vec<PropsLine> = client.get("/cartwheel/props").await?;
+                let props = client.props().await?;
                 let bucket = args.bucket.as_ref().map(|name| args.names.bucket_among_types(name, &props));
                 let reader = plain::Reader::new(input, format, args.columns.clone(), bucket, props);
                 Ok(Self::Plain(Box::new(reader.map_err(Stop::BadInput)?)))
@@ -118,7 +119,7 @@ impl File {
         }
     }
 
-    fn next(&mut self) -> Result<Option<Line>, String> {
+    fn next(&mut self) -> Result<Option<Line>> {
         match self {
             Self::Export(reader) => reader.next(),
             Self::Plain(reader) => Ok(reader.next()?.map(Line::Key)),
@@ -142,20 +143,15 @@ struct Import<'a> {
     summary: &'a mut Summary,
 }
 
-pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode, String> {
+pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode> {
     let mut summary = Summary::default();
-    let status = match import(client, args, input, json, &mut summary).await {
-        Ok(()) => u8::from(summary.replacing.as_ref().is_some_and(|replacing| replacing.failed > 0)),
-        Err(Stop::BadInput(why)) => {
-            summary.error = Some(why);
-            BAD_INPUT
-        }
-        Err(Stop::Failed(why)) => {
-            summary.error = Some(why);
-            1
-        }
+    let (status, error) = match import(client, args, input, json, &mut summary).await {
+        Ok(()) => (u8::from(summary.replacing.as_ref().is_some_and(|replacing| replacing.failed > 0)), None),
+        Err(Stop::BadInput(why)) => (BAD_INPUT, Some(why.to_string())),
+        Err(Stop::Failed(why)) => (1, Some(why.to_string())),
     };
-    summary.warnings.iter().for_each(|warning| warn(warning));
+    summary.error = error;
+    summary.warnings.iter().for_each(warn);
     if json {
         print_line(&to_json(&summary));
     } else if summary.error.is_none() || summary.keys() + summary.props_set > 0 {
@@ -225,7 +221,7 @@ impl Import<'_> {
             if !self.args.dry_run {
                 let known = match &mut known {
                     Some(known) => known,
-                    None => known.insert(self.client.get::<Vec<PropsLine>>("/cartwheel/props").await?),
+                    None => known.insert(self.client.props().await?),
                 };
                 self.merge_props(line, known).await?;
             }
@@ -278,8 +274,8 @@ impl Import<'_> {
                 .try_for_each(|(line, outcome)| self.count_replaced(line, outcome))
         };
         if let Some(&number) = numbers.get(self.summary.keys() - counted_before) {
-            accepted.map_err(|why| Stop::BadInput(self.file.input().error_at(number, &why)))?;
-            return Err(format!("{} returned no result for line {number}", self.client).into());
+            accepted.map_err(|why| Stop::BadInput(self.file.input().error_at(number, why)))?;
+            return Err(anyhow!("{} returned no result for line {number}", self.client).into());
         }
         self.batch_bytes = 0;
         if !self.args.rollback {
@@ -295,12 +291,12 @@ impl Import<'_> {
         what: &str,
         request: &impl Serialize,
         line: u64,
-    ) -> Result<Vec<T>, String> {
+    ) -> Result<Vec<T>> {
         let outcomes = self.client.post_repeatable(&format!("/cartwheel/data/{what}"), request).await;
-        outcomes.map_err(|why| format!("{why}; stopped at line {line}"))
+        outcomes.map_err(|why| anyhow!("{why}; stopped at line {line}"))
     }
 
-    fn count_replaced(&mut self, line: KeyLine, outcome: ReplaceOutcome) -> Result<(), String> {
+    fn count_replaced(&mut self, line: KeyLine, outcome: ReplaceOutcome) -> Result<()> {
         if let Some(name) = self.summary.add_replaced(&outcome)? {
             let reason = if let ReplaceOutcome::Failed(why) = outcome { Some(why) } else { None };
             self.list(ListedKey {
@@ -314,7 +310,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    async fn list_keys_not_in_file(&mut self) -> Result<(), String> {
+    async fn list_keys_not_in_file(&mut self) -> Result<()> {
         self.bar.set_message("looking for keys that the file lacks");
         if let File::Export(reader) = &self.file
             && let Some(scope) = &reader.scope

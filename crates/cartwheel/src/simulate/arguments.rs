@@ -3,8 +3,9 @@
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
+use anyhow::{Result, anyhow};
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::internal::fuzz::Shard;
+use cartwheel_sim::internal::fuzz::{Shard, parse_seeds, parse_shard};
 use cartwheel_sim::internal::{Scenario, swarm};
 use cartwheel_sim::scenario::PlantedBug;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
@@ -55,9 +56,9 @@ pub fn flaw_option(flaw: Option<PlantedBug>) -> String {
 }
 
 /// Rejects a leader-based scenario. `what` is the command or option that requires Cartwheel's own core.
-pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<(), String> {
+pub fn refuse_leader(scenario: &Scenario, what: &str) -> Result<()> {
     if scenario.has_leader() {
-        Err(format!("{}: cluster.replication: leader; {what} requires leaderless", scenario.name))
+        Err(anyhow!("{}: cluster.replication: leader; {what} requires leaderless", scenario.name))
     } else {
         Ok(())
     }
@@ -70,12 +71,7 @@ pub fn threads(requested: Option<u16>) -> usize {
 }
 
 pub fn shard(text: &str) -> Result<Shard, String> {
-    let shard = text.split_once('/').and_then(|(shard, of)| {
-        let shard = shard.parse().ok()?;
-        let of = of.parse().ok()?;
-        (1..=of).contains(&shard).then_some(Shard { shard, of })
-    });
-    shard.ok_or_else(|| "expected I/N with 1 <= I <= N, such as 3/20".into())
+    parse_shard(text).ok_or_else(|| "expected I/N with 1 <= I <= N, such as 3/20".into())
 }
 
 /// The seeds of a campaign.
@@ -98,11 +94,9 @@ pub fn campaign_seeds(text: &str) -> Result<Seeds, String> {
 
 /// Parses `FROM..TO`, or a count of seeds starting at 0. An empty range is an error.
 pub fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let (from, to) = text.split_once("..").unwrap_or(("0", text));
-    match (from.parse(), to.parse()) {
-        (Ok(from), Ok(to)) if from < to => Ok(from..to),
-        _ => Err("expected FROM..TO with FROM below TO, such as 0..1000, or a count, such as 200".into()),
-    }
+    parse_seeds(text).ok_or_else(|| {
+        "expected FROM..TO with FROM below TO, such as 0..1000, or a count, such as 200".into()
+    })
 }
 
 #[cfg(test)]

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use anyhow::Error;
 use cartwheel_paper::pbs::{Latencies, Model};
 use cartwheel_paper::{Comparison, Lab, Row, fig8, jepsen, pbs, siblings};
 use cartwheel_sim::scenario::PublishedLatencies;
@@ -15,7 +15,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use super::arguments;
 use crate::common::build::warn_if_slow;
 use crate::common::files;
-use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, to_json};
+use crate::common::output::{CommandResult, print_line, print_progress, progress_bar, success_if, to_json};
 use crate::common::table::Table;
 
 /// How often progress is printed when there is no terminal.
@@ -137,7 +137,7 @@ pub fn run(args: &Args) -> CommandResult {
         progress: &progress,
     });
     bar.finish_and_clear();
-    let comparisons = comparisons?;
+    let comparisons = comparisons.map_err(Error::msg)?;
     match &comparisons[..] {
         [comparison] if args.json => print_line(&to_json(comparison)),
         _ if args.json => print_line(&to_json(&serde_json::json!({ "papers": comparisons }))),
@@ -148,7 +148,7 @@ pub fn run(args: &Args) -> CommandResult {
     {
         files::write_plot(&plot_file(path, comparison.name), &comparison.figure)?;
     }
-    Ok(ExitCode::from(u8::from(!comparisons.iter().all(Comparison::is_explained))))
+    Ok(success_if(comparisons.iter().all(Comparison::is_explained)))
 }
 
 impl Paper {

@@ -3,20 +3,20 @@
 mod comparison;
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use anyhow::{Result, anyhow, bail};
 use cartwheel_real::{NetworkKind, Options, PlayError, Report, check, play};
 use cartwheel_sim::OperationRow;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::scenario::Span;
 
 use self::comparison::Comparison;
-use super::data_file::TableFile;
-use super::{history, operations};
+use super::history;
+use super::operations::OperationsFile;
 use crate::common::build::warn_if_slow;
 use crate::common::files::{name_of_run, protect_scenario};
-use crate::common::output::{CommandResult, print_progress, print_report};
+use crate::common::output::{CommandResult, print_progress, print_report, success_if};
 
 #[derive(clap::Args)]
 #[command(after_help = "Exit status: 0 if all runs pass, 1 if any fails, 2 if a scenario could not be run.")]
@@ -72,16 +72,15 @@ pub struct Args {
 pub fn run(args: &Args) -> CommandResult {
     let paths = [&args.scenarios[..], &args.scenario].concat();
     let times = args.seeds.as_ref().map_or(args.times, |seeds| seeds.end - seeds.start);
-    if args.operations.is_some() && (times > 1 || paths.len() > 1) {
-        return Err("--operations requires a single run; specify one scenario, without --times".into());
-    }
-    if args.history.is_some() && (times > 1 || paths.len() > 1) {
-        return Err("--history requires a single run; specify one scenario, without --times".into());
+    for (option, path) in [("--operations", &args.operations), ("--history", &args.history)] {
+        if path.is_some() && (times > 1 || paths.len() > 1) {
+            bail!("{option} requires a single run; specify one scenario, without --times");
+        }
     }
     protect_scenario(&paths[0], args.operations.iter().chain(&args.history))?;
     args.history.iter().try_for_each(|path| history::check(path))?;
     let scenarios = paths.iter().map(|path| Ok(with_duration(args.settings.load(path)?, args.duration)));
-    let scenarios: Vec<Scenario> = scenarios.collect::<Result<_, String>>()?;
+    let scenarios: Vec<Scenario> = scenarios.collect::<Result<_>>()?;
     let network = if args.loopback { NetworkKind::Loopback } else { NetworkKind::detect() };
     if network == NetworkKind::Loopback && !args.loopback {
         print_progress(
@@ -96,7 +95,7 @@ pub fn run(args: &Args) -> CommandResult {
             all_green &= play_once(args, scenario, seed, network)?;
         }
     }
-    Ok(ExitCode::from(u8::from(!all_green)))
+    Ok(success_if(all_green))
 }
 
 fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) -> Scenario {
@@ -107,11 +106,11 @@ fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) 
     scenario
 }
 
-fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool, String> {
-    check(scenario).map_err(|error| format!("{}: {error}", scenario.name))?;
+fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool> {
+    check(scenario).map_err(|error| anyhow!("{}: {error}", scenario.name))?;
     let table =
-        args.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;
-    let rows = Arc::new(Rows(Mutex::new(Ok(table))));
+        args.operations.as_deref().map(|path| OperationsFile::create(path, scenario, seed)).transpose()?;
+    let table = Arc::new(Mutex::new(table));
     let mut temporary = None;
     let dir = match &args.dir {
         Some(dir)
@@ -122,12 +121,12 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         Some(dir) => dir.clone(),
         None => {
             let created = tempfile::tempdir()
-                .map_err(|error| format!("cannot create a temporary directory: {error}"))?;
+                .map_err(|error| anyhow!("cannot create a temporary directory: {error}"))?;
             temporary.insert(created).path().to_owned()
         }
     };
     let this =
-        std::env::current_exe().map_err(|error| format!("cannot find the path of this binary: {error}"))?;
+        std::env::current_exe().map_err(|error| anyhow!("cannot find the path of this binary: {error}"))?;
     let binary = args.binary.clone().unwrap_or(this);
     let options = Options {
         dir: dir.clone(),
@@ -137,9 +136,13 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         keeps_transcript: args.history.is_some(),
     };
     print_progress(&format!("{}, seed {seed}: nodes are in {}", scenario.name, dir.display()));
-    let writer = Arc::clone(&rows);
-    let played =
-        play(scenario, seed, &options, &|what| print_progress(&what), Arc::new(move |row| writer.push(row)));
+    let writer = Arc::clone(&table);
+    let on_operation = move |row: &OperationRow<'_>| {
+        if let Some(table) = &mut *writer.lock().unwrap_or_else(PoisonError::into_inner) {
+            table.push(row);
+        }
+    };
+    let played = play(scenario, seed, &options, &|what| print_progress(&what), Arc::new(on_operation));
     let green = played.as_ref().is_ok_and(Report::is_green);
     let has_begun = !matches!(played, Err(PlayError::Unplayable { .. } | PlayError::Machine { .. }));
     if !green
@@ -150,7 +153,7 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
         let kept = temporary.keep();
         print_progress(&format!("logs and data are kept in {}", kept.display()));
     }
-    let mut report = played.map_err(|error| format!("{}: {error}", scenario.name))?;
+    let mut report = played.map_err(|error| anyhow!("{}: {error}", scenario.name))?;
     let transcript = report.transcript.take();
     if args.compare {
         print_report(&Comparison::new(report, scenario.run(seed)), args.json);
@@ -159,31 +162,9 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
     } else {
         super::rows::print_rows(report.to_string().lines().map(str::to_owned));
     }
-    if let Some((table, path)) = rows.take()?.zip(args.operations.as_ref()) {
-        let count = table.rows;
-        table.finish(true)?;
-        print_progress(&format!("operations    {count} rows in {}", path.display()));
-    }
+    table.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), OperationsFile::finish)?;
     if let Some((path, transcript)) = args.history.as_ref().zip(transcript) {
         history::write(path, &transcript)?;
     }
     Ok(green)
-}
-
-/// The `--operations` table, if any. After a write error it holds that error instead, and the run continues.
-struct Rows(Mutex<Result<Option<TableFile>, String>>);
-
-impl Rows {
-    fn push(&self, row: &OperationRow<'_>) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Ok(Some(table)) = &mut *state
-            && let Err(error) = table.push(operations::cells(row))
-        {
-            *state = Err(error);
-        }
-    }
-
-    fn take(&self) -> Result<Option<TableFile>, String> {
-        std::mem::replace(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner), Ok(None))
-    }
 }

@@ -1,11 +1,12 @@
 //! `cartwheel sim` runs one simulated scenario, or lists the built-in ones.
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use anyhow::{Result, bail};
 use cartwheel_sim::internal::cause::Sentence;
+use cartwheel_sim::internal::parallel;
 use cartwheel_sim::internal::{Observers, Scenario, Transcript, text};
 use cartwheel_sim::report::page;
 use cartwheel_sim::scenario::{Origin, PlantedBug};
@@ -13,14 +14,15 @@ use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{OperationRow, Report};
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
+use super::operations::OperationsFile;
 use super::record::{Trace, TraceArgs, write_file};
 use super::rows::{print_command, print_explanation, print_rows};
 use super::settings::{ScenarioPath, Settings};
 use super::why::WhyArgs;
-use super::{history, list, operations, scenario, timeline};
+use super::{history, list, scenario, timeline};
 use crate::common::files;
 use crate::common::output::{
-    CommandResult, print_line, print_progress, print_success, progress_bar, to_json,
+    CommandResult, print_line, print_progress, print_success, progress_bar, success_if, to_json,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -180,7 +182,7 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
     let scenario = scenario.with_bug(output.flaw);
     output.plot.iter().try_for_each(|path| files::check_plot(path))?;
     if let Some(path) = output.report.as_deref().filter(|path| !files::directory(path).is_dir()) {
-        return Err(format!("--report {}: cannot write it: its folder does not exist", path.display()).into());
+        bail!("--report {}: cannot write it: its folder does not exist", path.display());
     }
     let (mut report, recording) =
         with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
@@ -225,7 +227,7 @@ fn run_scenario(scenario: Scenario, seed: u64, subcommand: &str, output: &Output
         write_file(path, |out| page::write_run(&scenario, &report, cause.as_ref(), &recording, out))?;
         print_progress(&format!("report        {}", path.display()));
     }
-    Ok(ExitCode::from(u8::from(!report.expectations_hold)))
+    Ok(success_if(report.expectations_hold))
 }
 
 /// Returns the planted bug that a scenario of the museum, or a shrunk one, is about.
@@ -241,22 +243,17 @@ fn run_and_write(
     seed: u64,
     output: &OutputArgs,
     now_ns: &AtomicU64,
-) -> Result<(Report, Recording), String> {
+) -> Result<(Report, Recording)> {
     output.history.iter().try_for_each(|path| history::check(path))?;
     let trace = output.trace.requested()?;
     let mut table =
-        output.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;
+        output.operations.as_deref().map(|path| OperationsFile::create(path, scenario, seed)).transpose()?;
     let mut trace = trace.map(Trace::create).transpose()?;
     let mut last_part = Recording::default();
     let has_table = table.is_some();
     let has_trace = trace.is_some();
-    let mut table_written = Ok(());
     let mut trace_written = Ok(());
-    let mut on_operation = |row: &OperationRow<'_>| {
-        if let (Some(table), Ok(())) = (&mut table, &table_written) {
-            table_written = table.push(operations::cells(row));
-        }
-    };
+    let mut on_operation = |row: &OperationRow<'_>| table.iter_mut().for_each(|table| table.push(row));
     let mut on_recording = |part: Recording| {
         if let (Some(trace), Ok(())) = (&mut trace, &trace_written) {
             trace_written = trace.write(&part);
@@ -274,34 +271,26 @@ fn run_and_write(
     observers.on_operation = has_table.then_some(&mut on_operation);
     observers.on_recording = (has_trace || output.report.is_some()).then_some(&mut on_recording);
     let report = scenario.run_observed(seed, observers);
-    table_written.and(trace_written).and(history_written)?;
+    trace_written.and(history_written)?;
     trace.map_or(Ok(()), |trace| trace.finish())?;
-    if let Some((table, path)) = table.zip(output.operations.as_ref()) {
-        let rows = table.rows;
-        table.finish(true)?;
-        print_progress(&format!("operations    {rows} rows in {}", path.display()));
-    }
+    table.map_or(Ok(()), OperationsFile::finish)?;
     Ok((report, last_part))
 }
 
 /// Calls `run`, which publishes its simulated time through its argument. Shows a progress bar if it takes
 /// longer than [`PROGRESS_DELAY`].
-pub fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
+pub fn with_progress<T>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T) -> T {
     let now_ns = AtomicU64::new(0);
-    std::thread::scope(|scope| {
-        let running = scope.spawn(|| run(&now_ns));
-        let duration_ms = scenario.duration.ns() / 1_000_000;
-        let bar = progress_bar(Some(duration_ms), "{bar:40} {msg} simulated, {elapsed} of {duration}");
-        let began = Instant::now();
-        while !running.is_finished() {
-            std::thread::sleep(POLL_INTERVAL);
-            if began.elapsed() > PROGRESS_DELAY {
-                let now_ms = now_ns.load(Ordering::Relaxed) / 1_000_000;
-                bar.set_message(format!("{} s", now_ms / 1_000));
-                bar.set_position(now_ms.min(duration_ms));
-            }
+    let duration_ms = scenario.duration.ns() / 1_000_000;
+    let bar = progress_bar(Some(duration_ms), "{bar:40} {msg} simulated, {elapsed} of {duration}");
+    let show = || {
+        if bar.elapsed() > PROGRESS_DELAY {
+            let now_ms = now_ns.load(Ordering::Relaxed) / 1_000_000;
+            bar.set_message(format!("{} s", now_ms / 1_000));
+            bar.set_position(now_ms.min(duration_ms));
         }
-        bar.finish_and_clear();
-        running.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-    })
+    };
+    let result = parallel::with_ticker(POLL_INTERVAL, show, || run(&now_ns));
+    bar.finish_and_clear();
+    result
 }

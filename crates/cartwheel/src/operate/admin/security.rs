@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
+use anyhow::Result;
 use cartwheel_node::{GrantReport, RoleReport, SecurityReport, SecurityRequest, SourceReport};
 
 use super::arguments;
 use super::grid::Grid;
 use crate::common::client::Client;
 use crate::common::output::{print_line, print_progress, print_refusal, report_bad_input};
+use crate::common::survey::active_members;
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -80,7 +82,7 @@ pub struct GranteeArgs {
     options: Vec<String>,
 }
 
-pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
+pub async fn run(command: Command, client: &Client) -> Result<ExitCode> {
     let role = |named: &GranteeArgs| arguments::role(&named.name, &named.options);
     let request = match command {
         Command::Enable => return enable(client).await,
@@ -107,7 +109,7 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> 
     }
 }
 
-async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, String> {
+async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode> {
     match client.try_post("/cartwheel/security", request).await? {
         Ok(()) => Ok(ExitCode::SUCCESS),
         Err(why) => print_refusal(&why),
@@ -115,14 +117,14 @@ async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, St
 }
 
 /// Enables security, and warns operators that they now need credentials.
-async fn enable(client: &Client) -> Result<ExitCode, String> {
+async fn enable(client: &Client) -> Result<ExitCode> {
     // Fetch the report first, because the node may reject this request once security is enabled.
     let report: SecurityReport = client.get("/cartwheel/security").await?;
     let cluster = client.cluster().await?;
-    let members =
-        cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
-    let without_https: Vec<&str> =
-        members.filter(|member| member.https.is_none()).map(|member| member.name.as_str()).collect();
+    let without_https: Vec<&str> = active_members(&cluster)
+        .filter(|member| member.https.is_none())
+        .map(|member| member.name.as_str())
+        .collect();
     let status = send(&SecurityRequest::Enable, client).await?;
     if status == ExitCode::SUCCESS {
         warnings(&report, &without_https).iter().for_each(print_progress);
@@ -159,7 +161,7 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
     lines
 }
 
-fn show(command: Command, report: &SecurityReport) -> Result<ExitCode, String> {
+fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
     let SecurityReport { users, groups, .. } = report;
     let with_name = |roles: &[RoleReport], name: &str| -> Vec<RoleReport> {
         roles.iter().filter(|role| role.name == name).cloned().collect()

@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use anyhow::{Result, bail, ensure};
 use cartwheel_core::membership::{MemberCondition, StopCheck, member_name};
 use cartwheel_node::HealthReport;
 use http::Method;
@@ -12,8 +12,8 @@ use serde::Serialize;
 
 use crate::common::client::Client;
 use crate::common::duration::seconds;
-use crate::common::output::{counted, print_progress, print_result};
-use crate::common::survey::{NodeSurvey, Survey, survey};
+use crate::common::output::{counted, print_progress, print_result, success_if};
+use crate::common::survey::{NodeSurvey, Survey, active_members, survey};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -44,7 +44,7 @@ pub async fn run(
     client: &Client,
     Args { name, wait, give_up_after, allow_few_homes }: Args,
     json: bool,
-) -> Result<ExitCode, String> {
+) -> Result<ExitCode> {
     let mut last = Vec::new();
     let mut all_ran_at = Instant::now();
     let (name, member, check, waits_for) = loop {
@@ -73,10 +73,10 @@ pub async fn run(
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     if waits_for.is_empty() && check.has_too_few_homes(&member) && !allow_few_homes {
-        return Err(format!(
+        bail!(
             "some keys have {} and lose their quorum if any home stops; use --allow-few-homes to accept that",
             counted(check.homes_min.into(), "home")
-        ));
+        );
     }
     let verdict = Verdict { node: name.clone(), ok: waits_for.is_empty(), waits_for };
     print_result(json, &verdict, |verdict| {
@@ -86,15 +86,13 @@ pub async fn run(
             format!("do not stop {name} yet (use --wait to wait):\n  {}", verdict.waits_for.join("\n  "))
         }
     })?;
-    Ok(if verdict.ok { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(success_if(verdict.ok))
 }
 
-fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String, String> {
+fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String> {
     let Some(name) = name else { return Ok(cluster.node.clone()) };
     let is_known = |name: &str| cluster.members.iter().any(|member| member.name == name);
-    if !is_known(name) {
-        return Err(format!("the cluster has no node {name:?}; `cartwheel cluster status` lists its nodes"));
-    }
+    ensure!(is_known(name), "the cluster has no node {name:?}; `cartwheel cluster status` lists its nodes");
     Ok(member_name(name, is_known))
 }
 
@@ -103,9 +101,7 @@ fn stop_check(Survey { cluster, nodes }: &Survey) -> StopCheck {
     check.is_ring_changing = cluster.ring.phase != "settled";
     check.homes_min = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
     for NodeSurvey { name, silent, report, .. } in nodes {
-        let mut active =
-            cluster.members.iter().filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
-        let Some(member) = active.find(|member| member.name == *name) else { continue };
+        let Some(member) = active_members(cluster).find(|member| member.name == *name) else { continue };
         let condition = report.as_ref().map(|report| {
             let mut condition = MemberCondition::default();
             let why = report.held_back.as_deref().unwrap_or("it is not a member");
@@ -150,7 +146,7 @@ fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<S
 async fn is_any_down(client: &Client, nodes: impl Iterator<Item = &NodeSurvey>) -> bool {
     for node in nodes.filter(|node| node.report.is_none()) {
         let Ok(other) = client.other_node(node.http.as_deref().unwrap_or_default()) else { return true };
-        if other.send_with(Method::GET, "/health", &[], Bytes::new()).await.is_err() {
+        if other.send_empty(Method::GET, "/health").await.is_err() {
             return true;
         }
     }

@@ -6,6 +6,7 @@ mod progress;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use anyhow::Result;
 use cartwheel_node::MemberReport;
 use cartwheel_node::capacity::{Fit, SpaceReport};
 use indicatif::{MultiProgress, ProgressBar};
@@ -15,7 +16,7 @@ use self::progress::{Progress, Rates};
 use super::{show, space};
 use crate::common::client::Client;
 use crate::common::output::{counted, print_progress, print_result, progress_bar};
-use crate::common::survey::{NodeSurvey, Survey, survey};
+use crate::common::survey::{NodeSurvey, Survey, active_members, survey};
 use crate::common::table::Table;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -118,11 +119,6 @@ impl Transfers {
 
 fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
     let ring = &survey.cluster.ring;
-    let members = survey
-        .cluster
-        .members
-        .iter()
-        .filter(|member| ["member", "leaving"].contains(&member.status.as_str()));
     let wait = |member: &MemberReport| {
         let name = &member.name;
         let node = nodes.iter().find(|node| node.node == member.name)?;
@@ -150,7 +146,7 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
             return None;
         })
     };
-    members.filter_map(wait).collect()
+    active_members(&survey.cluster).filter_map(wait).collect()
 }
 
 /// Lists the disks that are or will be full, followed by the remedies.
@@ -175,7 +171,7 @@ fn lack_of_space(survey: &Survey, space: &[SpaceReport]) -> Vec<String> {
     lines
 }
 
-pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, String> {
+pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode> {
     if watch {
         let last = wait_until_finished(client).await?;
         return print_result(json, &last, |_| {
@@ -198,7 +194,7 @@ pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, S
     })
 }
 
-async fn sample(client: &Client, rates: &mut Rates) -> Result<Survey, String> {
+async fn sample(client: &Client, rates: &mut Rates) -> Result<Survey> {
     // Take the timestamp first: responsive nodes reply immediately, however long the survey waits for the
     // others.
     let asked_at = Instant::now();
@@ -243,7 +239,7 @@ fn table(transfers: &Transfers) -> Table {
     table
 }
 
-async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
+async fn wait_until_finished(client: &Client) -> Result<Transfers> {
     let bars = ProgressBars::new();
     let mut last_printed = None;
     let mut doubtful_polls = 0;

@@ -5,13 +5,13 @@
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use anyhow::Result;
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::Scenario;
 use cartwheel_sim::internal::fuzz::Campaign;
+use cartwheel_sim::internal::parallel;
 use cartwheel_sim::internal::triage::FailureKind;
 
 use super::Args;
@@ -70,7 +70,7 @@ impl<'a> Triage<'a> {
         group: &mut Group,
         failure: &mut Failure<'_>,
         groups_left: usize,
-    ) -> Result<(), String> {
+    ) -> Result<()> {
         let groups_left = u32::try_from(groups_left).unwrap_or(u32::MAX);
         let report = failure.report;
         let scenario = self.scenario_of(report.seed);
@@ -136,12 +136,7 @@ impl<'a> Triage<'a> {
 
     /// Returns the command that runs `scenario` with many seeds. A swarm scenario is written to a file for
     /// this purpose.
-    fn retest(
-        &self,
-        scenario: &Scenario,
-        report: &Report,
-        recurrence: Option<Recurrence>,
-    ) -> Result<Retest, String> {
+    fn retest(&self, scenario: &Scenario, report: &Report, recurrence: Option<Recurrence>) -> Result<Retest> {
         let mut text = None;
         let path = match self.args.scenario.path() {
             _ if self.campaign.mutants.contains_key(&report.seed) => self.args.mutant_path(report.seed),
@@ -164,7 +159,7 @@ impl<'a> Triage<'a> {
 
     /// Calls `work` on each of `items` in parallel. Items that have not started when `time` runs out or a
     /// signal arrives yield `None`.
-    fn map_within<I: Sync, T: Send + Sync>(
+    fn map_within<I: Sync, T: Send>(
         &self,
         what: &'static str,
         items: &[I],
@@ -173,20 +168,15 @@ impl<'a> Triage<'a> {
     ) -> Vec<Option<T>> {
         let bar = progress_bar(Some(items.len() as u64), "{spinner} {msg}: {pos}/{len}").with_message(what);
         let began = Instant::now();
-        let results = Vec::from_iter(items.iter().map(|_| OnceLock::new()));
-        let next = AtomicUsize::new(0);
-        let work_on = || {
-            while began.elapsed() < time && watch::signal().is_none() {
-                let index = next.fetch_add(1, Ordering::Relaxed);
-                let Some(item) = items.get(index) else { return };
-                results[index].get_or_init(|| work(item));
-                bar.inc(1);
-            }
-        };
-        let threads = threads(self.args.threads).min(items.len());
-        std::thread::scope(|scope| (0..threads).for_each(|_| _ = scope.spawn(work_on)));
+        let started = items.iter().take_while(|_| began.elapsed() < time && watch::signal().is_none());
+        let mut results = parallel::map(threads(self.args.threads), started, |item| {
+            let result = work(item);
+            bar.inc(1);
+            result
+        });
         bar.finish_and_clear();
-        results.into_iter().map(|result| result.into_inner().flatten()).collect()
+        results.resize_with(items.len(), || None);
+        results
     }
 }
 

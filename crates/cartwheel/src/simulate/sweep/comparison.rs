@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use anyhow::{Context, Result};
+
 use super::label::Label;
 use super::plot::PlotArgs;
 use super::samples::Samples;
@@ -52,11 +54,11 @@ pub struct Combinations<'a> {
 
 impl ComparisonArgs {
     /// Validates the column names before any runs.
-    pub fn check(&self, columns: &[Column]) -> Result<(), String> {
-        self.column.iter().try_for_each(|name| Quantity::find(name, columns).map(drop))
+    pub fn check(&self, columns: &[Column]) -> Result<()> {
+        self.column.iter().try_for_each(|name| Quantity::find("--column", name, columns).map(drop))
     }
 
-    pub fn print(&self, frame: &Frame) -> Result<(), String> {
+    pub fn print(&self, frame: &Frame) -> Result<()> {
         let Some(combinations) = Combinations::of(frame) else { return Ok(()) };
         let mut quantities = self.quantities(frame, &USUAL_COLUMNS)?;
         for quantity in quantities.iter_mut().filter(|_| self.column.is_empty()) {
@@ -76,36 +78,40 @@ impl ComparisonArgs {
             let table = combinations.table(1, &quantities, difference);
             let first = combinations.name(&first[0]);
             print_line(&format!(
-                "\ndifferences from {first}, paired by seed, with 95 % confidence intervals:\n{table}"
+                "\ndifferences from{first}, paired by seed, with 95 % confidence intervals:\n{table}"
             ));
         }
         Ok(())
     }
 
     /// Draws the plot. `samples` is empty for a merged table.
-    pub fn draw(&self, frame: &Frame, samples: &Samples, title: &str) -> Result<(), String> {
+    pub fn draw(&self, frame: &Frame, samples: &Samples, title: &str) -> Result<()> {
         self.plot.draw(frame, &self.quantities(frame, &USUAL_COLUMNS[..1])?, samples, title)
     }
 
-    fn quantities<'a>(&'a self, frame: &Frame, usual: &[&'a str]) -> Result<Vec<Quantity<'a>>, String> {
+    fn quantities<'a>(&'a self, frame: &Frame, usual: &[&'a str]) -> Result<Vec<Quantity<'a>>> {
         if self.column.is_empty() {
-            return Ok(usual.iter().filter_map(|name| Quantity::find(name, &frame.columns).ok()).collect());
+            return Ok(usual
+                .iter()
+                .filter_map(|name| Quantity::find("--column", name, &frame.columns).ok())
+                .collect());
         }
-        self.column.iter().map(|name| Quantity::find(name, &frame.columns)).collect()
+        self.column.iter().map(|name| Quantity::find("--column", name, &frame.columns)).collect()
     }
 }
 
 impl<'a> Quantity<'a> {
-    pub fn find(name: &'a str, columns: &[Column]) -> Result<Self, String> {
+    /// `option` is the one that gave the name, for the error message.
+    pub fn find(option: &str, name: &'a str, columns: &[Column]) -> Result<Self> {
         let numbers = || columns.iter().enumerate().filter(|(_, column)| column.kind != Kind::Text);
         let position = |name: &str| {
-            numbers().find(|(_, column)| column.name == name).map(|(index, _)| index).ok_or_else(|| {
+            numbers().find(|(_, column)| column.name == name).map(|(index, _)| index).with_context(|| {
                 let similarity = |column: &Column| strsim::jaro_winkler(name, &column.name);
                 let nearest = numbers()
                     .map(|(_, column)| column)
                     .max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
                 let nearest = nearest.map_or("", |column| &column.name);
-                format!("--column {name}: no such numeric column; the closest match is {nearest}")
+                format!("{option} {name}: no such numeric column; the closest match is {nearest}")
             })
         };
         let (first, second) =
@@ -146,10 +152,10 @@ impl<'a> Combinations<'a> {
         Some(Self { frame, settings, runs })
     }
 
-    /// Returns the settings of `run`, such as `r=1 w=2`.
-    fn name(&self, run: &[Cell]) -> String {
-        let setting = |index: usize| format!("{}={}", self.frame.columns[index].name, text(&run[index]));
-        self.settings.clone().map(setting).collect::<Vec<_>>().join(" ")
+    /// Returns the settings of `run`, each with a leading space, such as ` r=1 w=2`.
+    pub fn name(&self, run: &[Cell]) -> String {
+        let setting = |index: usize| format!(" {}={}", self.frame.columns[index].name, text(&run[index]));
+        self.settings.clone().map(setting).collect()
     }
 
     fn table(
