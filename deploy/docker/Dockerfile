@@ -10,7 +10,7 @@ WORKDIR /src
 COPY . .
 # This toolchain links statically against musl, for Docker's target platform.
 RUN if [ "$PROFILE" = dist ]; then rustup component add llvm-tools && rustup target add wasm32-unknown-unknown \
-    && apk add --no-cache coreutils nodejs && ci/dist.sh; else cargo build --release --locked; fi \
+    && apk add --no-cache coreutils nodejs npm && ci/dist.sh; else cargo build --release --locked; fi \
     && cp "target/$PROFILE/cartwheel" /cartwheel \
     && mkdir -p /empty/data
 
