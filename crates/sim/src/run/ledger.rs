@@ -7,7 +7,7 @@
 //!
 //! *Shared* keys have several owners and no imports, so the specification can judge them.
 
-use cartwheel_core::datatype::Kind;
+use cartwheel_core::datatype::{Kind, Op};
 use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
 use cartwheel_core::listing::ListingReply;
@@ -326,6 +326,9 @@ impl Simulator<'_> {
             }
             2 | 3 if read.siblings.is_found() && *kind != Some(Kind::Counter) => {
                 entries::remove(*kind, number, Some(read.context()))
+            }
+            2 | 3 if *kind == Some(Kind::Counter) => {
+                ClientOp::Update { op: Op::Counter(-(entries::entry(number) as i64)), context: None, options }
             }
             _ => entries::write(*kind, number, read.context(), options),
         };
