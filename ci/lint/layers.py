@@ -46,6 +46,9 @@ def violations(source: Path, module: list[str], layers: list[str]) -> Iterator[s
     file = source.joinpath(*module).with_suffix(".rs")
     code = TEST_ITEM.sub(blank, NOT_CODE.sub(blank, file.read_text()))
     allowed = {*layers[: layers.index(module[0]) + 1], *DEFINED_AT_ROOT}
+    # A frozen type and its open one have the same name, which `internal::` tells apart.
+    if module[0] == "compat":
+        allowed.add("internal")
     for path in PATH_START.finditer(code):
         if path[2] != "crate::" and path[2].count("super") < len(module) + inline_depth(code, path.start()):
             continue

@@ -49,6 +49,7 @@ pub use crate::compat::former_names::Deed;
 #[doc(hidden)]
 pub use crate::compat::scenario::ExpectSpec;
 pub use crate::compat::scenario::{Scenario, ScenarioFile};
+pub use crate::streams::Chance;
 
 #[doc(hidden)]
 pub use self::origin::Origin;

@@ -12,7 +12,6 @@ use rand_core::{Rng, SeedableRng, TryRng};
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
 #[doc(hidden)]
 pub use crate::compat::former_names::Mixer;
-pub use crate::scenario::Chance;
 
 /// A component with its own random stream. Nodes and clients are numbered from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -203,6 +202,22 @@ fn scatter(mut bits: u64) -> u64 {
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);
     bits ^ (bits >> 31)
+}
+
+/// A probability, in units of 2^-53. Comparing it with random bits needs no floating-point arithmetic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Chance(pub(crate) u64);
+
+impl Chance {
+    /// Probability 0, the default. Testing it consumes no random number.
+    pub const NEVER: Self = Self(0);
+
+    /// Converts `probability`, rounding down to a multiple of 2^-53. Returns `None` if it is not between 0
+    /// and 1.
+    pub fn from_probability(probability: f64) -> Option<Self> {
+        // Multiplying by a power of two is exact.
+        (0.0..=1.0).contains(&probability).then_some(Self((probability * (1_u64 << 53) as f64) as u64))
+    }
 }
 
 #[cfg(test)]

@@ -4,8 +4,7 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 use cartwheel_riak::pb::message::{
-    RpbGetServerInfoResp, RpbIndexBodyResp, RpbIndexResp,
-    RpbListBucketsResp, RpbListKeysResp,
+    RpbGetServerInfoResp, RpbIndexBodyResp, RpbIndexResp, RpbListBucketsResp, RpbListKeysResp,
 };
 use cartwheel_riak::pb::{
     Index, Refusal, Request, bucket_of, code, frame, list_buckets, list_keys, listing_refusal,
@@ -114,7 +113,7 @@ async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Resul
     }
     let mut objects = Vec::new();
     for (key, op) in entries.iter().map(|entry| index.read(entry)) {
-        let answer = Step::new(node.new_request_id(), &key, op, None).unfilled().run(node).await?;
+        let answer = Step::new(node.new_request_id(), &key, op, None).without_sloppy_read().run(node).await?;
         objects.extend(Index::object(&key, &answer, node.defaults().context_format)?);
     }
     frame::put(out, &RpbIndexBodyResp { objects, continuation, done: Some(true) });

@@ -6,8 +6,8 @@ pub(crate) mod flight;
 mod health;
 mod inquiries;
 mod listings;
+mod pause;
 mod plans;
-mod standstill;
 mod types;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -33,7 +33,7 @@ use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Failure, Reply, Step};
 use cartwheel_store::StoreHandle;
 pub(crate) use listings::{ListingCall, PartSender};
-pub(crate) use standstill::PauseDetector;
+pub(crate) use pause::PauseDetector;
 use tokio::sync::{mpsc, oneshot};
 
 use self::events::EventLog;
@@ -186,7 +186,7 @@ impl Server {
                 return Ok(self.store);
             }
             self.pauses.note_running(self.clock.instant(self.now.monotonic));
-            let pulse = Some(self.now.monotonic + standstill::PULSE);
+            let pulse = Some(self.now.monotonic + pause::PULSE);
             let wake =
                 [pulse, self.node.next_timeout(), self.flight.due(), drained_by].into_iter().flatten().min();
             let mut node_request = None;

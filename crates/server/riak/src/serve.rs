@@ -69,7 +69,7 @@ impl Step {
     /// Forbids a sloppy read: if this is a get, fallbacks that do not have the key do not count towards the
     /// quorum.
     #[must_use]
-    pub fn unfilled(self) -> Self {
+    pub fn without_sloppy_read(self) -> Self {
         Self { is_get_for_write: matches!(self.op, ClientOp::Get(_)), ..self }
     }
 
@@ -152,7 +152,7 @@ impl From<Unavailable> for crate::pb::Refusal {
 async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, Failure> {
     match fill {
         Fill::Default => node.execute(get).await,
-        Fill::Never => node.execute(get.unfilled()).await,
+        Fill::Never => node.execute(get.without_sloppy_read()).await,
         Fill::WithSiblings => {
             let reply = node.execute(get.clone()).await?;
             if usize::from(reply.homes) == reply.answer.by.len() {
@@ -160,7 +160,7 @@ async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, Failure>
             }
             match node.props(&Owner::Bucket(Bucket::of(&get.key))).await {
                 Ok(Some(props)) if props.effective_props.policy == Policy::KeepSiblings => Ok(reply),
-                _ => node.execute(get.unfilled()).await,
+                _ => node.execute(get.without_sloppy_read()).await,
             }
         }
     }
@@ -170,7 +170,7 @@ async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, Failure>
 /// just because fewer than R nodes have the key. In that case one replica is enough, unless the client set a
 /// quorum explicitly.
 async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, Failure> {
-    let result = read.clone().unfilled().run(node).await;
+    let result = read.clone().without_sloppy_read().run(node).await;
     let Err(Failure { error: ClientError::QuorumUnmet { got: 1.., .. }, .. }) = &result else {
         return result;
     };
@@ -182,7 +182,7 @@ async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, Failure
     }
     // One home without the key does not prove that there is nothing to delete.
     let options = ReadOptions { r: Quorum::One, notfound_ok: Some(false), ..*options };
-    Step { op: ClientOp::Get(options), ..read }.unfilled().run(node).await.or(result)
+    Step { op: ClientOp::Get(options), ..read }.without_sloppy_read().run(node).await.or(result)
 }
 
 /// Updates a data type. With `returns_value`, the answer contains the new value. The coordinator may have

@@ -10,9 +10,6 @@ use super::{
     SlowDisk, Span,
 };
 
-#[cfg(doc)]
-use crate::compat::scenario::ScenarioFile;
-
 /// The additional keys of a scenario file, for which [`Scenario`](crate::Scenario) has no field. Each is
 /// `None` unless the file sets it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -31,7 +28,7 @@ pub struct FurtherKeys {
     pub clock: FurtherClockKeys,
     /// Expectations that apply with or without a leader.
     pub expect: FurtherExpectKeys,
-    /// Set by [`ScenarioFile::with_bug`] for a bug that is not a `Flaw`.
+    /// Set by [`ScenarioFile::with_bug`](crate::ScenarioFile::with_bug) for a bug that is not a `Flaw`.
     #[serde(skip)]
     pub(crate) bug: Option<PlantedBug>,
     /// Whether the file has no `settle`.
@@ -98,7 +95,7 @@ pub struct FurtherWorkloadKeys {
     pub avoided_nodes: Option<Vec<u32>>,
     /// Whether requests have IDs, which is the default. Those of Riak's clients have none.
     pub request_ids: Option<bool>,
-    /// Set by [`ScenarioFile::set_requests`].
+    /// Set by [`ScenarioFile::set_requests`](crate::ScenarioFile::set_requests).
     #[serde(skip)]
     pub(crate) requests: Option<RequestFile>,
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::streams::Chance;
 use cartwheel_core::Quorum;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -109,22 +110,6 @@ impl<'de> Deserialize<'de> for TargetSpec {
         Span::deserialize(de::value::StringDeserializer::new(text))
             .map(|span| Self(Some(span)))
             .map_err(|error: D::Error| de::Error::custom(format!("{error}, or \"off\"")))
-    }
-}
-
-/// A probability, in units of 2^-53. Comparing it with random bits needs no floating-point arithmetic.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Chance(pub(crate) u64);
-
-impl Chance {
-    /// Probability 0, the default. Testing it consumes no random number.
-    pub const NEVER: Self = Self(0);
-
-    /// Converts `probability`, rounding down to a multiple of 2^-53. Returns `None` if it is not between 0
-    /// and 1.
-    pub fn from_probability(probability: f64) -> Option<Self> {
-        // Multiplying by a power of two is exact.
-        (0.0..=1.0).contains(&probability).then_some(Self((probability * (1_u64 << 53) as f64) as u64))
     }
 }
 

@@ -19,7 +19,7 @@ pub fn checker() -> QuickCheck {
 /// Turns each function into a test, like `quickcheck!`.
 #[macro_export]
 macro_rules! laws {
-    ($($(#[$attribute:meta])* fn $name:ident($($argument:ident: $kind:ty),*) -> $result:ty $body:block)*) => {$(
+    ($($(#[$attribute:meta])* fn $name:ident($($argument:ident: $kind:ty),* $(,)?) -> $result:ty $body:block)*) => {$(
         #[test]
         $(#[$attribute])*
         fn $name() {

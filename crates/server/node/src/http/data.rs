@@ -248,7 +248,7 @@ impl ClientConnection {
             responses.push((step.key.clone(), response));
             let call = ClientCall {
                 // A sloppy read could miss a key, which would then be neither exported nor deleted.
-                step: step.unfilled(),
+                step: step.without_sloppy_read(),
                 socket: self.socket.clone(),
                 answer,
                 received_at: tokio::time::Instant::now(),

@@ -124,7 +124,7 @@ async fn send_bodies(
         parts.reauthorization.check()?;
         let (key, op) = index.read(entry);
         let answer = Step::new(new_request_id(), &key, op, None)
-            .unfilled()
+            .without_sloppy_read()
             .run(client)
             .await
             .map_err(Refusal::from)?;

@@ -61,7 +61,7 @@ pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Res
     let key = put.key(id).map_err(|refusal| boxed(&refusal))?;
     let mut op = put.op(body);
     if let Some(read) = put.read_op() {
-        let found = Outcome::of(Step::new(id, &key, read, put.timeout).unfilled().run(node).await);
+        let found = Outcome::of(Step::new(id, &key, read, put.timeout).without_sloppy_read().run(node).await);
         if let Some(response) = put.check_preconditions(id, &found.result) {
             return Ok(found.mark(response));
         }
@@ -85,7 +85,7 @@ pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<
         None => {
             let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout);
             let read = if delete.is_conditional() {
-                read.unfilled().run(node).await
+                read.without_sloppy_read().run(node).await
             } else {
                 read_for_delete(node, read).await
             };
@@ -119,7 +119,8 @@ pub async fn data_type<B: AsRef<Bytes>>(
         return Ok(with_homes(result, |result| call.render(&admitted, &key, result)));
     }
     if let Some(read) = call.read_op() {
-        let found = Outcome::of(Step::new(id, &key, read, call.timeout).unfilled().run(node).await);
+        let found =
+            Outcome::of(Step::new(id, &key, read, call.timeout).without_sloppy_read().run(node).await);
         if let Some(response) = call.check_preconditions(id, &found.result) {
             return Ok(found.mark(response));
         }

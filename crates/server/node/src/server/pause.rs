@@ -104,8 +104,8 @@ mod tests {
         let began = pauses.ran_at;
         let mut admits =
             |step, after| pauses.admit(step, &SocketView::default(), began, began + after).is_some();
-        assert!(admits(get().unfilled(), PULSE) && admits(write.clone(), 2 * PULSE));
-        assert!(!admits(write, 2 * SECOND) && !admits(get().unfilled(), 2 * SECOND));
+        assert!(admits(get().without_sloppy_read(), PULSE) && admits(write.clone(), 2 * PULSE));
+        assert!(!admits(write, 2 * SECOND) && !admits(get().without_sloppy_read(), 2 * SECOND));
         assert!(admits(get(), 2 * SECOND));
     }
 }
