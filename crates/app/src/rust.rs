@@ -1,6 +1,5 @@
 //! The builder for testing an application written in Rust.
 
-mod crashes;
 mod executor;
 pub(crate) mod panics;
 mod place;

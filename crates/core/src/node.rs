@@ -19,7 +19,6 @@ mod replicas;
 mod status;
 mod storage;
 mod timers;
-mod transit;
 
 use alloc::vec::Vec;
 use core::time::Duration;

@@ -54,6 +54,8 @@ pub use crate::streams::Chance;
 #[doc(hidden)]
 pub use self::origin::Origin;
 #[doc(hidden)]
+pub use crate::streams::Chance;
+#[doc(hidden)]
 pub use application::AppVisit;
 #[doc(hidden)]
 pub use defaults::Defaults;
@@ -85,7 +87,7 @@ pub use read_policy::{ReadPolicySpec, register_read_policy};
 pub use request_file::{ListedRequest, RequestFile, RequestKind};
 pub use units::Span;
 #[doc(hidden)]
-pub use units::{Chance, Probability, QuorumSpec, TargetSpec};
+pub use units::{Probability, QuorumSpec, TargetSpec};
 #[doc(hidden)]
 pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
 #[doc(hidden)]

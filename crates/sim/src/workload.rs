@@ -10,7 +10,6 @@ pub(crate) mod changes;
 mod client;
 mod clients;
 mod conflicts;
-mod contexts;
 pub(crate) mod entries;
 mod forgetting;
 mod gaps;

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
@@ -19,12 +20,11 @@ use tokio::task::coop::unconstrained;
 use tokio::task::yield_now;
 use tokio::time::{Instant, advance};
 
-use super::crashes::with_crashes;
 use super::visit::Instances;
 use super::world::{CLIENT, Outbox, SimulatedWorld, address};
 use super::{App, Visit, panics};
 use crate::clocks::Clock;
-use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, SETUP, Start, Task};
+use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, Request, SETUP, Start, Task};
 
 /// Tokio does not expose when its next timer is due, so while a visit or task is running, its clock advances
 /// in steps of its timer resolution. The steps grow while nothing happens, which delays a timer by at most
@@ -203,4 +203,32 @@ impl<S> Drop for Executor<'_, S> {
     fn drop(&mut self) {
         set_world(None);
     }
+}
+
+/// Crashes a visit between two of its requests.
+///
+/// The crash is determined by the visit's `seed`, so it still happens when other visits are removed.
+pub async fn with_crashes(
+    visit: impl Future<Output = Ending>,
+    outbox: Outbox,
+    probability: f64,
+    seed: u32,
+) -> Ending {
+    // Inverted, because the visit's own random numbers use the seed as is.
+    let mut draws = Draws::from(!u64::from(seed));
+    let mut has_sent = false;
+    let mut crashes_before = |action: &Action| {
+        matches!(action, Action::Send { request: Request::Frame(_), .. })
+            && std::mem::replace(&mut has_sent, true)
+            && draws.unit() < probability
+    };
+    let mut visit = pin!(visit);
+    poll_fn(|context| {
+        let first = outbox.len();
+        match visit.as_mut().poll(context) {
+            Poll::Pending if outbox.cut(first, &mut crashes_before) => Poll::Ready(Ending::Crashed),
+            poll => poll,
+        }
+    })
+    .await
 }

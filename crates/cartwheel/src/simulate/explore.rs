@@ -2,7 +2,6 @@
 //! requests.
 
 mod export;
-mod save;
 mod server;
 
 use std::path::PathBuf;

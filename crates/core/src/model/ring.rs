@@ -9,7 +9,6 @@ mod claim;
 mod layout;
 mod moves;
 mod preference;
-mod replicas;
 mod token;
 mod transition;
 
@@ -17,11 +16,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 
-use self::layout::Layout;
-use crate::model::id::NodeId;
-
 pub(crate) use self::claim::claim_with;
 pub use self::claim::{Claimant, claim_homes};
+use self::layout::Layout;
 pub use self::moves::{Move, Moves, Shares};
 pub use self::preference::PreferenceList;
 pub use self::token::{Partition, Token};
@@ -29,6 +26,7 @@ pub use self::transition::{Phase, Placement, RingEpoch, RingVersion};
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
 #[doc(hidden)]
 pub use crate::compat::former_names::claim;
+use crate::model::id::NodeId;
 
 /// The maximum length of a preference list. If too few of its nodes are available, requests use other
 /// members.
@@ -228,6 +226,61 @@ impl fmt::Display for RingError {
 }
 
 impl core::error::Error for RingError {}
+
+/// The number of homes of a key, in a cluster whose N can be raised.
+///
+/// If a ring lists more homes per partition than the cluster was bootstrapped with, that number is its N.
+/// Raising N is thus an ordinary ring change to a larger set of homes: the new homes fetch the data before
+/// any get asks them, and until the change completes, a put needs a quorum in both sets.
+impl Ring {
+    /// Returns this ring for a cluster that was bootstrapped with N = `n`. Without this, a key has as many
+    /// homes as the caller asks for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_founding_n(&self, n: u8) -> Self {
+        if self.0.founding_n == Some(n) {
+            return self.clone();
+        }
+        let Table { version, members, now, next, .. } = &*self.0;
+        let members = members.clone();
+        let now = Arc::clone(now);
+        let next = next.clone();
+        Self(Arc::new(Table { version: *version, members, now, next, founding_n: Some(n) }))
+    }
+
+    /// Returns the N of each set of homes, in the order of [`Ring::write_home_sets`]. They are equal unless a
+    /// change is in progress.
+    #[doc(hidden)]
+    pub fn n_of_sets(&self) -> [u8; 2] {
+        let next = self.0.next.as_ref().map_or(&self.0.now, |(_, next)| next);
+        [self.n_of(&self.0.now), self.n_of(next)]
+    }
+
+    /// Returns the N of the homes that gets read from, and then that of the other set.
+    pub(crate) fn n_of_read_and_joint(&self) -> [u8; 2] {
+        let [now, next] = self.n_of_sets();
+        if self.phase() == Some(Phase::Switching) { [next, now] } else { [now, next] }
+    }
+
+    /// Returns the number of homes that a put goes to, or `None` if the ring belongs to no cluster.
+    pub(crate) fn n(&self) -> Option<u8> {
+        self.0.founding_n.and(self.n_of_sets().into_iter().max())
+    }
+
+    #[inline]
+    fn n_of(&self, layout: &Layout) -> u8 {
+        self.0.founding_n.map_or(u8::MAX, |n| n.max(layout.homes_each()))
+    }
+
+    #[inline]
+    fn homes_in<'a>(&self, layout: &'a Layout, partition: Partition, n: u8) -> &'a [NodeId] {
+        layout.homes_of(partition, n.min(self.n_of(layout)))
+    }
+
+    fn list_in(&self, layout: &Layout, partition: Partition, n: u8) -> PreferenceList {
+        layout.preference_list(partition, n.min(self.n_of(layout)))
+    }
+}
 
 #[cfg(test)]
 mod tests {

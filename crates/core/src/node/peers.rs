@@ -5,13 +5,14 @@ use core::time::Duration;
 
 use super::Machines;
 use crate::env::cx::Cx;
+use crate::env::peer_requests::Requester;
 use crate::env::reports::{Reports, raise_lag};
 use crate::io::message::envelope::{Lags, LinkMessage, Message, ReportMessage};
 use crate::io::message::{
     AntiEntropyMessage, LivenessMessage, MembershipMessage, ReapMessage, rescued_write,
 };
 use crate::machines::anti_entropy::ExchangeServer;
-use crate::model::id::NodeId;
+use crate::model::id::{NodeId, OpId};
 
 impl Machines {
     pub(super) fn on_peer(&mut self, cx: &mut Cx, from: NodeId, mut message: Message) {
@@ -120,6 +121,27 @@ impl Machines {
             }
             ReapMessage::Agree { op, keys, fence } => self.reaper.on_agree(cx, from, op, &keys, fence),
             ReapMessage::Drop { keys } => self.reaper.on_drop(cx, keys),
+        }
+    }
+}
+
+/// Routes a report of [bytes in transit](crate::env::transit) to the state machine that waits for them.
+impl Machines {
+    pub(super) fn on_in_transit(&mut self, cx: &mut Cx, peer: NodeId, op: OpId) {
+        match cx.env.peer_requests.requester(op) {
+            Some(Requester::Gets) => self.gets.on_in_transit(cx, peer, op),
+            Some(Requester::Puts) => self.puts.on_in_transit(cx, peer, op),
+            Some(Requester::Forwards) => self.forwards.on_in_transit(cx, peer, op),
+            Some(Requester::Hints(home)) => self.hints.on_in_transit(cx, home),
+            Some(Requester::Exchange(_)) => self.exchanges.on_in_transit(cx, op),
+            Some(Requester::Handoff) => self.handoff.on_in_transit(cx),
+            Some(Requester::Rescue) => self.rescue.on_in_transit(cx),
+            // A rebuild has no timeout.
+            Some(Requester::Rebuilder) => {}
+            None => {
+                self.exchanges.on_in_transit(cx, op);
+                self.listings.on_in_transit(cx, op);
+            }
         }
     }
 }

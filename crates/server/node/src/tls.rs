@@ -8,7 +8,6 @@ mod configs;
 mod error_text;
 mod expiry;
 mod files;
-mod own_certificate;
 mod proof;
 mod transport;
 

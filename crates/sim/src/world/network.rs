@@ -6,7 +6,6 @@ pub(crate) mod links;
 pub(crate) mod message_role;
 mod outages;
 mod pending_requests;
-pub(crate) mod pipe;
 mod segments;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,8 +20,7 @@ pub(crate) use self::pending_requests::PendingRequests;
 pub(crate) use self::segments::{RETRANSMISSION_NS, Segment};
 use crate::scenario::file::Scenario;
 use crate::scenario::{Latency, NetworkSpec, Probability, Sites};
-use crate::streams::Draws;
-use crate::streams::Streams;
+use crate::streams::{Draws, Streams};
 use crate::util::node_index::NodeIndex;
 use crate::world::event_queue::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 

@@ -4,14 +4,16 @@
 //! path therefore starts with a secret, and a request's host and origin (if any) must refer to this server.
 
 use std::convert::Infallible;
+use std::fs::File;
+use std::io::{ErrorKind, Write};
 use std::net::{Ipv4Addr, TcpListener};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 use bytes::Bytes;
-use cartwheel_explorer::{Error, Explorer, Question};
+use cartwheel_explorer::{Error, Explorer, Question, WhatIf};
 use http::header::{
     CACHE_CONTROL, CONTENT_TYPE, HOST, ORIGIN, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
@@ -21,10 +23,12 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
 
-use super::save::save;
-use crate::common::output::{CommandResult, print_line};
+use crate::common::files::{cannot_write, name_of_run};
+use crate::common::output::{CommandResult, print_line, shell_path};
 use crate::common::signals::stop_signal;
+use crate::simulate::rerun;
 
 const BODY_BYTES_MAX: usize = 64 << 10;
 /// Limits concurrent requests, because each can hold a recording in memory.
@@ -138,4 +142,28 @@ async fn route(server: Arc<Server>, request: Request<Incoming>) -> Result<(&'sta
     let answer =
         answer.map_err(|panic| (StatusCode::INTERNAL_SERVER_ERROR, format!("The run panicked: {panic}")))?;
     Ok(("application/json", answer?.into()))
+}
+
+/// Saves a changed run as a scenario file.
+///
+/// Writes a new file in `directory`, and returns the response for the page.
+pub fn save(mut what_if: WhatIf, directory: &Path) -> Result<Value> {
+    std::fs::create_dir_all(directory).map_err(|error| cannot_write(directory, &error))?;
+    let stem = name_of_run(&what_if.report.scenario, what_if.report.seed);
+    let create = |number: u32| {
+        let name = format!("{stem}-what-if-{number}");
+        let path = directory.join(format!("{name}.toml"));
+        match File::create_new(&path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => None,
+            file => Some((name, path, file)),
+        }
+    };
+    let (name, path, file) = (1..).find_map(create).expect("some number is free");
+    what_if.scenario.name = name;
+    let replay = what_if.replay_command(&shell_path(&path));
+    let text = what_if.to_file(&replay);
+    file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(|error| cannot_write(&path, &error))?;
+    rerun::check(&path, &text, &what_if.scenario, &what_if.report);
+    print_line(&format!("saved         {replay}"));
+    Ok(json!({ "file": path.display().to_string(), "replay": replay }))
 }

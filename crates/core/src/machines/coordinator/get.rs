@@ -30,7 +30,6 @@ mod replica_read;
 mod sloppy;
 mod stale_homes;
 mod timeouts;
-mod transit;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

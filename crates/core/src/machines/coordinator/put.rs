@@ -35,7 +35,6 @@ mod retries;
 mod running;
 mod slots;
 mod timeouts;
-mod transit;
 
 use alloc::boxed::Box;
 use alloc::vec;
