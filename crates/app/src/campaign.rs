@@ -199,7 +199,8 @@ pub fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, 
         let name = &unknown.name;
         let known = visits.join(", ");
         return Err(format!(
-            "the scenario has a visit {name:?}, but this application has only {known}; run the test that wrote the file"
+            "the scenario has a visit {name:?}, but this application has only {known}; run the test \
+             that wrote the file"
         ));
     }
     let read = |(name, values): &(String, _)| {
@@ -305,7 +306,8 @@ impl<'a> Campaign<'a> {
         let difference = difference
             .unwrap_or_else(|| "No request differs, but the runs have different outcomes.\n".into());
         let story = format!(
-            "The application is not deterministic: two runs of seed {seed} differ, so no failure could be replayed. {difference}\n{advice}"
+            "The application is not deterministic: two runs of seed {seed} differ, so no failure could \
+             be replayed. {difference}\n{advice}"
         );
         Box::new(Failure { story, seed: Some(seed), ..Failure::default() })
     }

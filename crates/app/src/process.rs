@@ -199,9 +199,10 @@ impl Subject for Process {
     }
 
     fn advice_on_determinism(&self) -> &'static str {
-        "Python's own clocks and random numbers are simulated, so the likely cause is a native library with its own. Pass it a seed, an ID \
-         or the time from Python, such as `random.getrandbits(32)`. The application may also keep state that each run changes, such as a \
-         counter in a module, or depend on the addresses of objects."
+        "Python's own clocks and random numbers are simulated, so the likely cause is a native library \
+         with its own. Pass it a seed, an ID or the time from Python, such as `random.getrandbits(32)`. \
+         The application may also keep state that each run changes, such as a counter in a module, or \
+         depend on the addresses of objects."
     }
 
     fn workers(&self) -> Vec<&dyn Subject> {

@@ -289,8 +289,9 @@ impl Run<'_> {
     fn watch(&mut self, cluster: &mut Cluster<'_, '_>) {
         let late = self.tasks.values().find(|(_, began_ns)| cluster.now_ns() > began_ns + VISIT_NS_MAX);
         if let Some((task, _)) = late {
-            let message = "it has not ended after ten simulated minutes. It sleeps that long, retries a request forever, or waits for something \
-                           that is not simulated, such as a thread or a socket of its own";
+            let message = "it has not ended after ten simulated minutes. It sleeps that long, retries a \
+                request forever, or waits for something that is not simulated, such as a thread or a \
+                socket of its own";
             self.story.note(cluster.now_ns(), task.client, || "is still running".into());
             self.fail(task.label(), "its time limit", message.into());
         }

@@ -353,7 +353,8 @@ impl<S: 'static> Subject for App<S> {
     }
 
     fn advice_on_determinism(&self) -> &'static str {
-        "It may read the wall clock, generate its own random numbers, iterate over a hash table, or keep state from one run to \
-         the next. Take times from the visit's `wall_clock`, and random numbers from its `random`."
+        "It may read the wall clock, generate its own random numbers, iterate over a hash table, or keep \
+         state from one run to the next. Take times from the visit's `wall_clock`, and random numbers \
+         from its `random`."
     }
 }

@@ -25,7 +25,8 @@ fn scenario(directory: &TempDir, rest: &str) -> PathBuf {
     let path = directory.path().join("small.toml");
     let workload = "workload.cart = { clients = 3, carts = 2, think.exponential.mean = '40ms' }";
     let text = format!(
-        "name = 'small'\nabout = ''\nduration = '2s'\nsettle = '60s'\n{workload}\n[cluster]\nnodes = 4\n{rest}"
+        "name = 'small'\nabout = ''\nduration = '2s'\nsettle = '60s'\n{workload}\n[cluster]\nnodes = \
+         4\n{rest}"
     );
     std::fs::write(&path, text).unwrap();
     path

@@ -225,7 +225,8 @@ excuses! {
     Skip, reason;
     Unreachable = "unreachable": "A fault or the clients' load kept the needed nodes out of reach",
     TooFewVoters = "too_few_voters": "Too few members were serving, or had the data for the request's options",
-    NoResponse = "no_response": "A write's client crashed or could not connect, or its request could not be met",
+    NoResponse = "no_response": "A write's client crashed or could not connect, or its request could not \
+        be met",
     DataLost = "data_lost": "A fault had destroyed what a node was to hold or remember",
     ClusterChanged = "cluster_changed": "An operator had changed the members or the number of homes",
     OneValue = "one_value": "An operator had made the bucket keep one value",
@@ -243,10 +244,12 @@ excuses! {
     PrunedPast = "pruned_past": "A version may return after many later actors have written its key",
     LastCopyDestroyed = "last_copy_destroyed": "A write is lost when its last readable copy is destroyed",
     RolledBack = "rolled_back": "Restoring the whole cluster undoes the writes since the backups",
-    OldDataKept = "old_data_kept": "Deleted keys may return from a stale disk that may hold the last copy of a write",
+    OldDataKept = "old_data_kept": "Deleted keys may return from a stale disk that may hold the last \
+        copy of a write",
     CoordinatorFailed = "coordinator_failed": "A write may fail if its coordinator fails or is cut off during it",
     DetectionTime = "detection_time": "Nodes need time to notice that a failure has ended",
-    ShortTimeout = "short_timeout": "A request fails if its timeout is too short for its messages, disks and unreachable nodes",
+    ShortTimeout = "short_timeout": "A request fails if its timeout is too short for its messages, disks \
+        and unreachable nodes",
     SizeLimit = "size_limit": "A write is refused if its key would become too large",
     Overloaded = "overloaded": "A node refuses requests while its queues are full",
     RivalRings = "rival_rings": "Reads may be stale while nodes use rings that were committed independently",

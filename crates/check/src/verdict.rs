@@ -259,9 +259,8 @@ mod tests {
         assert_eq!(lost, [WriteId(2), WriteId(3)], "the delete is undone, and the write before it is gone");
         assert_eq!(
             back.resurrected,
-            [
-                "w1 of cart is shown again, although w2 of client c1 (adds item 2), acknowledged at 0.002 s, had seen it"
-            ]
+            ["w1 of cart is shown again, although w2 of client c1 (adds item 2), acknowledged at \
+                 0.002 s, had seen it"]
         );
     }
 
@@ -301,9 +300,8 @@ mod tests {
         assert_eq!(verdict.resurrected, [] as [&str; 0], "nothing acknowledged had seen it");
         assert_eq!(
             verdict.false_siblings,
-            [
-                "w1 of cart is a sibling, although w3 of client c1 (adds item 3), never acknowledged, had seen it"
-            ]
+            ["w1 of cart is a sibling, although w3 of client c1 (adds item 3), never acknowledged, \
+                 had seen it"]
         );
         let pruned = check_history(
             &history,

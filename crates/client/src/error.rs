@@ -136,7 +136,8 @@ pub enum Error {
     },
     /// The key has several values, but the caller expected at most one. Nothing was written.
     #[error(
-        "{count} siblings were found instead of one value; merge them, and write the result with their context"
+        "{count} siblings were found instead of one value; merge them, and write the result with their \
+         context"
     )]
     Siblings {
         /// The number of siblings, not counting tombstones. Always at least 2.

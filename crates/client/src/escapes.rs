@@ -19,8 +19,9 @@ const SIMULATING: &str = "CARTWHEEL_SIMULATING";
 /// There may be a shell or a wrapper between a run and the program that it starts.
 const ANCESTORS_MAX: usize = 3;
 
-const REFUSAL: &str = "this request would reach real nodes during a simulation, because its thread or process is not simulated. \
-                       Use a tokio task instead. If it is meant for real nodes, use `Builder::allow_real_nodes`";
+const REFUSAL: &str = "this request would reach real nodes during a simulation, because its thread or \
+                       process is not simulated. Use a tokio task instead. If it is meant for real \
+                       nodes, use `Builder::allow_real_nodes`";
 
 static CAMPAIGNS: AtomicUsize = AtomicUsize::new(0);
 static REFUSALS: AtomicU64 = AtomicU64::new(0);

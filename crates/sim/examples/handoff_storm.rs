@@ -47,7 +47,8 @@ fn summarise(report: &Report) {
     let moved: u64 = after.clone().map(|entry| entry.background_records).sum();
     let last = after.clone().rfind(|entry| entry.background_records > 0);
     println!(
-        "after the return: worst p99 {worst} ms, above the target for {} ms; {moved} records moved, the last at {} ms\n",
+        "after the return: worst p99 {worst} ms, above the target for {} ms; {moved} records moved, \
+         the last at {} ms\n",
         above * 250,
         last.map_or(0, |entry| entry.from_ms)
     );

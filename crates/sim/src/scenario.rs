@@ -44,7 +44,6 @@ pub use self::faults::released::{DiskDamage, Stall, Trigger};
 pub use self::promise::released::Promise;
 #[doc(hidden)]
 pub use crate::compat::faults::{Fault, FaultKind, NemesisSpec};
-#[doc(hidden)]
 pub use crate::compat::former_names::Deed;
 #[doc(hidden)]
 pub use crate::compat::scenario::ExpectSpec;

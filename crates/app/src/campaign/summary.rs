@@ -129,7 +129,8 @@ impl Summary {
         let has_answers = self.traffic.values().any(|traffic| traffic.answers > 0);
         let why = match all {
             Traffic { answers: 0, contacts, .. } if contacts == 0 || !has_answers => {
-                "no visit read or wrote any data. The visits may not be using a client, or may be swallowing its errors"
+                "no visit read or wrote any data. The visits may not be using a client, or may be \
+                 swallowing its errors"
             }
             Traffic { writes: 1.., answered_writes: 0, .. } => {
                 "all writes by visits failed. Propagate their errors to see why"

@@ -69,7 +69,10 @@ fn symptom(outcome: &Outcome) -> Option<Symptom> {
 pub fn cause(outcome: &Outcome) -> String {
     let of_store = symptom(outcome).map(|symptom| format!("{}.", symptom.cause(&outcome.report)));
     let of_request = outcome.invalid.as_ref().map(|(name, _)| {
-        format!("The test has not checked `{name}`, because it sends an invalid request. If that is intended, use `allow_invalid_requests`.")
+        format!(
+            "The test has not checked `{name}`, because it sends an invalid request. If that is \
+             intended, use `allow_invalid_requests`."
+        )
     });
     let of_application = outcome.mistake.as_ref().map(|(who, mistake)| {
         format!(
@@ -105,8 +108,8 @@ pub fn whose_fault(outcome: &Outcome, definition: &Definition) -> String {
             format!("The fault is in the application: the store has kept its guarantees ({checked}).")
         }
         None => format!(
-            "The fault is in the application: the store has kept its guarantees ({checked}), within known limits that the \
-             application must expect ({exemptions})."
+            "The fault is in the application: the store has kept its guarantees ({checked}), \
+            within known limits that the application must expect ({exemptions})."
         ),
     }
 }

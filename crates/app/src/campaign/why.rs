@@ -208,11 +208,18 @@ impl<'a> Inquiry<'a> {
             .rev()
             .find(|other| other.index < write.index && other.is_concurrent_with(write))?;
         self.passes_without(write, ClientError::Unfit(UnmetCondition::Found)).then(|| {
-            Finding::new(write.key(), [
-                concurrency_in_words(other, write),
-                format!("The condition of {} still held. A node checks it with a read before the write, so it is not a lock", write.first.who),
-"If that condition fails, the run passes".into(),
-            ])
+            Finding::new(
+                write.key(),
+                [
+                    concurrency_in_words(other, write),
+                    format!(
+                        "The condition of {} still held. A node checks it with a read before the write, so \
+                     it is not a lock",
+                        write.first.who
+                    ),
+                    "If that condition fails, the run passes".into(),
+                ],
+            )
         })
     }
 
@@ -233,7 +240,8 @@ impl<'a> Inquiry<'a> {
         };
         let at = *at_ns as f64 / 1e9;
         Some(format!(
-            "{before}{who} crashed at {at:.4} s, before its next request.{others} Without crashes, the run passes"
+            "{before}{who} crashed at {at:.4} s, before its next request.{others} Without crashes, the \
+             run passes"
         ))
     }
 
@@ -324,7 +332,8 @@ impl<'a> Inquiry<'a> {
         };
         sentences.extend(self.concurrency(answer, None).or_else(race).or_else(failure).or_else(origin));
         sentences.push(format!(
-            "If the visits run sequentially without faults, that read returns {}. With this response, the run passes",
+            "If the visits run sequentially without faults, that read returns {}. With this response, \
+             the run passes",
             answer_in_words(other)
         ));
         Some(sentences)

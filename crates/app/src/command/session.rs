@@ -29,9 +29,9 @@ const LOOKOUT: Duration = Duration::from_millis(25);
 const LOOKOUTS_MAX: u32 = 3;
 const LOOKOUT_STEPS_MAX: u32 = 8;
 
-const OUT_OF_TURN: &str = "The program sent a request out of turn, probably in parallel with another. A visit \
-    must send one request at a time, to the ports in its own `visit` line, and wait for each response \
-    before it goes on or ends. Background tasks cannot send requests.";
+const OUT_OF_TURN: &str = "The program sent a request out of turn, probably in parallel with another. A \
+    visit must send one request at a time, to the ports in its own `visit` line, and wait for each \
+    response before it goes on or ends. Background tasks cannot send requests.";
 
 pub struct Session {
     control: OwnedWriteHalf,
@@ -80,12 +80,13 @@ impl Session {
             runtime,
             child,
         };
-        let mut definition = protocol::greeting(|| {
-            match session.receive(options.patience) {
+        let mut definition = protocol::greeting(|| match session.receive(options.patience) {
             Some(Arrival::Line(line)) => Ok(line),
             Some(other) => Err(session.complaint(other)),
-            None => Err(session.child.with_output("The program has connected, but not sent its `version` and `visits` lines. End and flush each line.")),
-        }
+            None => Err(session.child.with_output(
+                "The program has connected, but not sent its `version` and `visits` lines. End and \
+                 flush each line.",
+            )),
         })?;
         definition.allows_invalid_requests = options.allows_invalid_requests;
         Ok((session, definition))
@@ -147,8 +148,8 @@ impl Session {
             "Flush each line, and use `sleep` instead of a real timer."
         };
         self.child.with_output(&format!(
-            "The program hangs: {} has neither ended nor sent more than pings for {:?}. {advice} If it is just \
-             slow, raise --patience.",
+            "The program hangs: {} has neither ended nor sent more than pings for {:?}. {advice} If it \
+             is just slow, raise --patience.",
             task.label(),
             self.patience
         ))

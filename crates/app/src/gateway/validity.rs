@@ -93,8 +93,8 @@ impl KeysOfActors {
             .filter_map(|dot| self.0.get(&dot.actor))
             .find(|other| *other != key)?;
         Some(format!(
-            "it writes {key} with the context of {other}, which can replace values that it has not read; send the context of a read of \
-             the same key, or none"
+            "it writes {key} with the context of {other}, which can replace values that it has \
+                      not read; send the context of a read of the same key, or none"
         ))
     }
 }

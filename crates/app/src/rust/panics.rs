@@ -24,10 +24,15 @@ pub fn install_hook() {
             let Ok(Some(outbox)) = OUTBOX.try_with(|outbox| outbox.borrow().clone()) else {
                 return earlier(panic);
             };
-            let place = panic.location().map(|location| format!("{}:{}", location.file(), location.line())).unwrap_or_default();
+            let place = panic
+                .location()
+                .map(|location| format!("{}:{}", location.file(), location.line()))
+                .unwrap_or_default();
             let mut message = panic.payload_as_str().unwrap_or("a panic").to_owned();
             if message.contains("IO is disabled") {
-                message = "a visit can await only its client, timers and tasks, but no socket or process of its own".into();
+                message = "a visit can await only its client, timers and tasks, but no socket or process of \
+                     its own"
+                    .into();
             }
             // Tokio catches a task's panic, and the application might never join the task.
             match tokio::task::try_id() {

@@ -88,7 +88,8 @@ impl Manifest {
         }
         let dir = shell_path(dir);
         Err(anyhow!(
-            "{dir} is incomplete: it lacks all or part of {}; complete it with `cartwheel backup create {dir}`, or use the folders of single members in it",
+            "{dir} is incomplete: it lacks all or part of {}; complete it with `cartwheel backup \
+             create {dir}`, or use the folders of single members in it",
             missing.join(", ")
         ))
     }

@@ -4,8 +4,8 @@ use super::output::print_progress;
 
 /// Returns the warning, or `None` in an optimized build.
 pub fn slowness() -> Option<&'static str> {
-    let warning = "this build is not optimized, and is many times slower; for real work, use `cargo build --release` and \
-                   target/release/cartwheel";
+    let warning = "this build is not optimized, and is many times slower; for real work, use `cargo \
+                   build --release` and target/release/cartwheel";
     (!cartwheel_sim::internal::IS_OPTIMIZED).then_some(warning)
 }
 

@@ -66,7 +66,8 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
             siblings.iter().filter(|_| !json).for_each(print_sibling);
             let count = siblings.len();
             print_progress(&format!(
-                "cartwheel: {target} has {count} siblings; --vtag selects one, and `cartwheel put` replaces them all"
+                "cartwheel: {target} has {count} siblings; --vtag selects one, and `cartwheel put` \
+                 replaces them all"
             ));
             Ok(HAS_SIBLINGS.into())
         }

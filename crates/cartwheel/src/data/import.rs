@@ -97,7 +97,8 @@ impl File {
             args.bucket.is_some() || args.columns.key_column.is_some() || args.columns.value_column.is_some();
         match input.detect_format(args.format, is_plain).map_err(Stop::BadInput)? {
             Format::Export if is_plain => refuse(
-                "the file is an export, but --bucket and the columns are for plain data; select with `export --bucket`",
+                "the file is an export, but --bucket and the columns are for plain data; select with \
+                 `export --bucket`",
             ),
             Format::Export if args.dry_run && !args.rollback => {
                 refuse("--dry-run needs --rollback or plain data")

@@ -89,7 +89,8 @@ impl Input {
             [b'{', ..] if start.contains(&b'\r') => "the lines end with a bare CR; expected LF or CRLF",
             [b'{', ..] => return Ok(format),
             _ => {
-                "expected an export header, the line that contains `cartwheel_export`, or plain JSON Lines; for CSV, give --format csv"
+                "expected an export header, the line that contains `cartwheel_export`, or plain JSON \
+                 Lines; for CSV, give --format csv"
             }
         };
         Err(self.error_at(1, problem))

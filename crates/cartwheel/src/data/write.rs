@@ -88,7 +88,8 @@ fn index_entry(text: &str) -> Result<(String, String), &'static str> {
     let (name, term) = pair(text)?;
     if term.contains(", ") || term.contains(",\t") || term.trim_ascii() != term {
         return Err(
-            "HTTP cannot store a term with a space after a comma or at its ends; for several terms, repeat --index",
+            "HTTP cannot store a term with a space after a comma or at its ends; for several terms, \
+             repeat --index",
         );
     }
     Ok((name, term))

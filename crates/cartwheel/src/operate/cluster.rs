@@ -28,7 +28,8 @@ const BACKUP_TIMEOUT: Duration = Duration::from_hours(6);
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if the command succeeded, 1 if the cluster rejected it or could not be reached, 2 on bad input."
+    after_help = "Exit status: 0 if the command succeeded, 1 if the cluster rejected it or could not be \
+         reached, 2 on bad input."
 )]
 pub struct Args {
     #[command(subcommand)]

@@ -47,7 +47,8 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
     let backup = backup.display();
     let data = settings.file.data.display();
     print_success(&format!(
-        "{backup} was restored to {data}; start the node, or, if you are restoring the whole cluster, restore all others first"
+        "{backup} was restored to {data}; start the node, or, if you are restoring the whole cluster, \
+         restore all others first"
     ))
 }
 

@@ -16,10 +16,9 @@ use crate::common::output::{CommandResult, report_bad_input};
 use crate::common::signals::{ignore_hangups, input_closed, stop_signal, survive_file_size_limit};
 
 #[derive(clap::Args)]
-#[command(
-    after_help = "Exit status: 0 after SIGTERM or Ctrl-C, 1 if the node failed, 2 if it did not start. If its disk fails or is full, \
-                  the node does not exit: it logs the error and retries."
-)]
+#[command(after_help = "Exit status: 0 after SIGTERM or Ctrl-C, 1 if the node failed, 2 if it did not \
+                        start. If its disk fails or is full, the node does not exit: it logs the error \
+                        and retries.")]
 pub struct Args {
     #[command(flatten)]
     config: ConfigPath,
@@ -88,7 +87,8 @@ fn raise_file_limit(connections_max: u32) {
         tracing::warn!(
             allowed,
             wanted,
-            "the system allows fewer open files than connections_max needs: raise the limit (ulimit -n), or lower connections_max"
+            "the system allows fewer open files than connections_max needs: raise the limit (ulimit \
+             -n), or lower connections_max"
         );
     }
 }
@@ -141,7 +141,8 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                 Ok(what) => {
                     tracing::error!(
                         node,
-                        "its data is damaged: {what}; the node continues and fetches the missing data from the other nodes"
+                        "its data is damaged: {what}; the node continues and fetches the missing data \
+                         from the other nodes"
                     );
                     continue;
                 }
@@ -197,8 +198,9 @@ fn quarantine_data(settings: &Settings, seen: u64, number: u64) -> Result<()> {
         .map_err(|error| anyhow!("{data} is a stale copy and cannot be quarantined: {error}"))?;
     let aside = aside.display();
     tracing::warn!(
-        "{data} lacks writes that, according to its peers, it had at start {seen}: it is a stale copy, or its disk has lost data. This \
-         was start {number}. The directory is quarantined as {aside}, and the node will fetch its data from its peers"
+        "{data} lacks writes that, according to its peers, it had at start {seen}: it is a \
+                    stale copy, or its disk has lost data. This was start {number}. The directory is \
+                    quarantined as {aside}, and the node will fetch its data from its peers"
     );
     Ok(())
 }

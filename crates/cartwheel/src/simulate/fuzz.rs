@@ -34,9 +34,11 @@ use crate::common::output::{CommandResult, print_line, print_progress, shell_pat
 #[derive(clap::Args)]
 #[command(
     mut_group("any_scenario", |group| group.conflicts_with("swarm")),
-    after_help = "Without a scenario, each seed generates its own cluster, network, workload and faults (the swarm).\n\n\
-    Exit status: 0 if all seeds behave as expected, 1 if a seed fails or nothing was checked, 2 on bad input. On SIGINT or \
-                  SIGTERM, the command writes its findings so far and then terminates with that signal."
+    after_help = "Without a scenario, each seed generates its own cluster, network, workload and faults \
+                  (the swarm).\n\n\
+                  Exit status: 0 if all seeds behave as expected, 1 if a seed fails or nothing was \
+                  checked, 2 on bad input. On SIGINT or SIGTERM, the command writes its findings so far \
+                  and then terminates with that signal."
 )]
 pub struct Args {
     #[command(flatten)]

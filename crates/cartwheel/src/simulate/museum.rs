@@ -17,7 +17,8 @@ use crate::common::output::{CommandResult, print_line, print_progress, progress_
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if the expected oracles and the swarm find each planted bug, 1 if not, 2 on bad input."
+    after_help = "Exit status: 0 if the expected oracles and the swarm find each planted bug, 1 if not, 2 on \
+         bad input."
 )]
 pub struct Args {
     /// Directory of planted-bug scenarios, or the built-in folder `judges`. Defaults to the built-in folder

@@ -23,7 +23,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if each number is within its tolerance or the deviation is explained, 1 if not, 2 on bad input."
+    after_help = "Exit status: 0 if each number is within its tolerance or the deviation is explained, 1 if \
+         not, 2 on bad input."
 )]
 pub struct Args {
     #[command(subcommand)]

@@ -84,7 +84,8 @@ pub fn run(args: &Args) -> CommandResult {
     let network = if args.loopback { NetworkKind::Loopback } else { NetworkKind::detect() };
     if network == NetworkKind::Loopback && !args.loopback {
         print_progress(
-            &"SKIPPED: cannot create network namespaces (this needs root, and `ip` from iproute2): links are not cut",
+            &"SKIPPED: cannot create network namespaces (this needs root, and `ip` from iproute2): \
+                 links are not cut",
         );
     }
     warn_if_slow();

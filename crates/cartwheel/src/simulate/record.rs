@@ -33,7 +33,8 @@ impl TraceArgs {
         match self.trace_format.or_else(|| Format::of_file(path)) {
             Some(format) => Ok(Some(Trace { path, format })),
             None => Err(anyhow!(
-                "--trace {}: unknown file extension; use .jsonl, .json, .shiviz or .log, or pass --trace-format",
+                "--trace {}: unknown file extension; use .jsonl, .json, .shiviz or .log, or pass \
+                 --trace-format",
                 path.display()
             )),
         }

@@ -17,7 +17,8 @@ use crate::common::output::{CommandResult, print_report};
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if the state was shown, 1 if a recorded node behaves differently in the replay, 2 on bad input."
+    after_help = "Exit status: 0 if the state was shown, 1 if a recorded node behaves differently in the \
+         replay, 2 on bad input."
 )]
 pub struct Args {
     #[command(flatten)]

@@ -35,8 +35,9 @@ use crate::common::output::{CommandResult, print_line, print_progress, progress_
 #[command(
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true,
-    after_help = "Exit status: 0 if all runs completed, regardless of their results, 2 on bad input. On SIGINT or SIGTERM, the \
-                  command writes its rows so far and then terminates with that signal."
+    after_help = "Exit status: 0 if all runs completed, regardless of their results, 2 on bad input. On \
+                  SIGINT or SIGTERM, the command writes its rows so far and then terminates with that \
+                  signal."
 )]
 pub struct Args {
     #[command(subcommand)]

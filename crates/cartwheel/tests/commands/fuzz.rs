@@ -121,7 +121,8 @@ fn each_output_says_how_many_seeds_were_run_before_the_budget_ended() {
 fn a_campaign_that_checked_nothing_does_not_pass() {
     let directory = directory();
     let dir = directory.path();
-    let idle = "name = 'idle'\nabout = ''\nduration = '1ms'\nsettle = '9s'\ncluster.nodes = 3\nworkload.cart = { clients = 1, carts = 1, think.fixed.value = '1h' }";
+    let idle = "name = 'idle'\nabout = ''\nduration = '1ms'\nsettle = '9s'\ncluster.nodes = 3\nworkload.cart \
+         = { clients = 1, carts = 1, think.fixed.value = '1h' }";
     std::fs::write(dir.join("idle.toml"), idle).unwrap();
     for options in [["--shard", "2/2"], ["--scenario", "idle.toml"]] {
         let output =

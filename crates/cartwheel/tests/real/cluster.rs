@@ -109,9 +109,10 @@ impl Node {
         let Self { name, http, peer, .. } = self;
         let n = members.len().min(3);
         let mut text = format!(
-            "cluster = \"{cluster}\"\nnode = \"{name}\"\ndata = \"data\"\nhttp = \"{http}\"\npeer = \"{peer}\"\n\
-             partitions = 16\nn = {n}\nhint_interval_ms = 200\nanti_entropy_interval_ms = 50\n\
-             gossip_interval_ms = 100\nswim_interval_ms = 200\nhandoff_interval_ms = 100\nstart_wait_ms = 500\n"
+            "cluster = \"{cluster}\"\nnode = \"{name}\"\ndata = \"data\"\n\
+            http = \"{http}\"\npeer = \"{peer}\"\npartitions = 16\nn = {n}\nhint_interval_ms = 200\n\
+            anti_entropy_interval_ms = 50\ngossip_interval_ms = 100\nswim_interval_ms = 200\n\
+            handoff_interval_ms = 100\nstart_wait_ms = 500\n"
         );
         if n == 1 {
             text += "founding_wait_ms = 0\n";

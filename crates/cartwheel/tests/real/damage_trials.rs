@@ -252,7 +252,8 @@ fn each_write_with_a_readable_copy_survives_and_no_deleted_key_returns() {
     for seed in first.parse().expect("a number")..end.parse().expect("a number") {
         let [readable, returned, damaged, elements] = run_trial(seed);
         println!(
-            "seed {seed}: {damaged} faults, {readable} readable writes are read, {returned} deleted keys returned, the set has {elements} elements"
+            "seed {seed}: {damaged} faults, {readable} readable writes are read, {returned} deleted \
+             keys returned, the set has {elements} elements"
         );
     }
 }

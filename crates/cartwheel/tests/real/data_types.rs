@@ -200,8 +200,7 @@ fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
 fn maps_hyperloglogs_and_old_counters_work() {
     let cluster = cluster();
     let path = "/types/maps/buckets/b/datatypes/user?returnbody=true";
-    let body = "{\"update\":{\"name_register\":{\"assign\":\"Jan\"},\"logins_counter\":2,\"vip_flag\":\"enable\",\
-                \"carts_map\":{\"update\":{\"today_set\":{\"add\":\"milk\"}}}}}";
+    let body = "{\"update\":{\"name_register\":{\"assign\":\"Jan\"},\"logins_counter\":2,\"vip_flag\":\"enable\",\"carts_map\":{\"update\":{\"today_set\":{\"add\":\"milk\"}}}}}";
     let fetched = json(&update(&cluster, 0, path, None, body).expect("answered"));
     let value = serde_json::json!({
         "name_register": "Jan", "logins_counter": 2, "vip_flag": true, "carts_map": { "today_set": ["milk"] }

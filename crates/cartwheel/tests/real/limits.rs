@@ -112,7 +112,8 @@ fn slow_oversized_and_invalid_requests_are_refused() {
 fn clients_that_close_their_sending_side_get_their_responses() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = single_node(&dir, "");
-    let put = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\nContent-Length: 4\r\n\r\nmilk";
+    let put = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\nContent-Length: \
+         4\r\n\r\nmilk";
     for (request, status) in [(put, 204), ("GET /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\n\r\n", 200)] {
         let mut stream = connect(node.http).expect("connected");
         stream.write_all(request.as_bytes()).expect("sent");
@@ -129,7 +130,8 @@ fn all_bodies_share_a_limit() {
     let node = single_node(&dir, &CONFIG.replace("body_timeout_ms = 1000", "body_timeout_ms = 60000"));
     // An incomplete body uses nearly the whole limit. The node rejects that body if another request is using
     // the limit at the same time, so the loop retries.
-    let head = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\nContent-Length: 1000000\r\n\r\n";
+    let head = "PUT /buckets/b/keys/k HTTP/1.1\r\nHost: n1\r\nContent-Type: text/plain\r\nContent-Length: \
+         1000000\r\n\r\n";
     let mut slow = Vec::new();
     let body = "b".repeat(20);
     wait_until("there is no room for another", || {

@@ -117,7 +117,8 @@ impl<'a> Case<'a> {
         let reached = reached.join("+");
         let quorum = if self.get.is_some() { 'R' } else { 'W' };
         format!(
-            "the attempt at n{node} from {began} to {ended} failed ({error}), although {quorum} is {w} and {reached} could be reached"
+            "the attempt at n{node} from {began} to {ended} failed ({error}), although {quorum} is {w} \
+             and {reached} could be reached"
         )
     }
 

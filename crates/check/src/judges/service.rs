@@ -58,8 +58,9 @@ fn check_loads(log: &ServiceLog, judgement: &mut Judgement) -> Ruling {
         tally.report(Service::Recovers, facts, || {
             let [from, until, first] = [after.from_ns, after.until_ns, before.until_ns].map(seconds);
             format!(
-                "from {from} to {until}, long after the last fault, {} of {} attempts failed and {served:.0} succeeded per second, \
-                 although the cluster had sustained {:.0} per second until {first}",
+                "from {from} to {until}, long after the last fault, {} of {} attempts failed and \
+                 {served:.0} succeeded per second, although the cluster had sustained {:.0} per second \
+                 until {first}",
                 after.failed,
                 after.attempts,
                 rate(before)

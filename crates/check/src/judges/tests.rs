@@ -54,9 +54,8 @@ fn a_write_is_kept_by_itself_or_by_one_whose_client_had_seen_it() {
     let lost = judge_guarantees(&run(KeyKind::Siblings, &writes[..1], versions(&[])));
     assert_eq!(
         lost.guarantees[&Kept].examples(),
-        [
-            "w1 (c1 writes b/k, acknowledged at 1.500 s) is gone: at the end n2 shows [], and no write that had seen it"
-        ]
+        ["w1 (c1 writes b/k, acknowledged at 1.500 s) is gone: at the end n2 shows [], and no write \
+             that had seen it"]
     );
 }
 

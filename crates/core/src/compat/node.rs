@@ -54,8 +54,8 @@ impl Node {
     /// Starts a node with the settings of [`NodeConfig::of_former_driver`].
     #[deprecated(
         since = "0.1.2",
-        note = "turns off sloppy reads, the limit on the store's queue, the announcement of features and the comparison \
-                of clocks; use `Node::start(config.into(), ..)`"
+        note = "turns off sloppy reads, the limit on the store's queue, the announcement of features and \
+                the comparison of clocks; use `Node::start(config.into(), ..)`"
     )]
     pub fn new(config: Config, boot: Boot, now: Now, out: &mut Outbox) -> Self {
         Self::start(NodeConfig::of_former_driver(config), boot, now, out)

@@ -135,31 +135,34 @@ mod tests {
     use super::*;
 
     cartwheel_laws::laws! {
-            fn the_deadlines_behave_like_one_ordered_set(steps: Vec<(u8, u8, u8)>) -> bool {
-                let mut deadlines = Deadlines::default();
-    let mut model = BTreeSet::new();
-                for (choice, at, op) in steps {
-                    let timers = [Timer::Get(OpId(1)), Timer::Get(OpId(2)), Timer::Reap, Timer::Expiry];
-                    let at = Instant(u64::from(at % 12));
-    let timer = timers[usize::from(op % 4)];
-                    let has_reap = model.iter().any(|(_, timer)| *timer == Timer::Reap);
-                    assert_eq!(deadlines.may_contain(Timer::Reap), has_reap || !deadlines.others.is_empty());
-                    match choice % 8 {
-                        0 => {
-                            let due = model.first().copied().filter(|(first, _)| *first <= at);
-                            assert_eq!(deadlines.pop_due(at), due.and_then(|due| model.take(&due)).map(|(_, timer)| timer));
-                        }
-                        1 => {
-                            deadlines.disarm(at, timer);
-                            model.remove(&(at, timer));
-                        }
-                        _ => {
-                            deadlines.arm(at, timer);
-                            model.insert((at, timer));
-                        }
+        fn the_deadlines_behave_like_one_ordered_set(steps: Vec<(u8, u8, u8)>) -> bool {
+            let mut deadlines = Deadlines::default();
+            let mut model = BTreeSet::new();
+            for (choice, at, op) in steps {
+                let timers = [Timer::Get(OpId(1)), Timer::Get(OpId(2)), Timer::Reap, Timer::Expiry];
+                let at = Instant(u64::from(at % 12));
+                let timer = timers[usize::from(op % 4)];
+                let has_reap = model.iter().any(|(_, timer)| *timer == Timer::Reap);
+                assert_eq!(deadlines.may_contain(Timer::Reap), has_reap || !deadlines.others.is_empty());
+                match choice % 8 {
+                    0 => {
+                        let due = model.first().copied().filter(|(first, _)| *first <= at);
+                        assert_eq!(
+                            deadlines.pop_due(at),
+                            due.and_then(|due| model.take(&due)).map(|(_, timer)| timer)
+                        );
+                    }
+                    1 => {
+                        deadlines.disarm(at, timer);
+                        model.remove(&(at, timer));
+                    }
+                    _ => {
+                        deadlines.arm(at, timer);
+                        model.insert((at, timer));
                     }
                 }
-                core::iter::from_fn(|| deadlines.next().zip(deadlines.pop_due(Instant(12)))).eq(model)
             }
+            core::iter::from_fn(|| deadlines.next().zip(deadlines.pop_due(Instant(12)))).eq(model)
         }
+    }
 }

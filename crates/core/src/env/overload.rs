@@ -131,17 +131,18 @@ mod tests {
     use super::*;
 
     cartwheel_laws::laws! {
-            fn extra_work_is_a_fixed_share_of_the_requests(steps: Vec<(u8, u8)>) -> bool {
-                let mut budget = RetryBudget::default();
-    let mut requests = 0;
-    let mut retries = 0;
-                steps.into_iter().all(|(new, wanted)| {
-                    (0..new).for_each(|_| budget.on_request());
-                    let granted = (0..wanted).filter(|_| budget.spend()).count() as u32;
-                    requests += u32::from(new);
-    retries += granted;
-                    granted >= (u32::from(new) / REQUESTS_PER_RETRY).min(wanted.into()) && retries <= RETRIES_MAX + requests / REQUESTS_PER_RETRY
-                })
-            }
+        fn extra_work_is_a_fixed_share_of_the_requests(steps: Vec<(u8, u8)>) -> bool {
+            let mut budget = RetryBudget::default();
+            let mut requests = 0;
+            let mut retries = 0;
+            steps.into_iter().all(|(new, wanted)| {
+                (0..new).for_each(|_| budget.on_request());
+                let granted = (0..wanted).filter(|_| budget.spend()).count() as u32;
+                requests += u32::from(new);
+                retries += granted;
+                granted >= (u32::from(new) / REQUESTS_PER_RETRY).min(wanted.into())
+                    && retries <= RETRIES_MAX + requests / REQUESTS_PER_RETRY
+            })
         }
+    }
 }

@@ -410,12 +410,14 @@ impl fmt::Display for ClientError {
             Self::StorageFailed => write!(f, "the coordinator's store failed"),
             Self::NoType => write!(f, "there is no such active bucket type; nothing was done"),
             Self::Refused(refusal) => write!(f, "{refusal}; nothing was changed"),
-            Self::SiblingsTooLarge { key, bytes, limit } => write!(
-                f,
-                "too many siblings: the siblings of {key} take {bytes} bytes, and siblings_bytes_max is {limit}; a key may have at most \
-                 {SIBLINGS_MAX} siblings; read the key and write one value with the context (vclock) of that read; \
-                 nothing was done"
-            ),
+            Self::SiblingsTooLarge { key, bytes, limit } => {
+                write!(
+                    f,
+                    "too many siblings: the siblings of {key} take {bytes} bytes, and \
+                    siblings_bytes_max is {limit}; a key may have at most {SIBLINGS_MAX} siblings; read \
+                    the key and write one value with the context (vclock) of that read; nothing was done"
+                )
+            }
         }
     }
 }

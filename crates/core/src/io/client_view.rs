@@ -20,7 +20,7 @@ impl Answer {
     }
 }
 
-/// Hiding of expired values' tombstones when live values exist. No client deleted anything, so there is no
+/// Hides expired values' tombstones when live values exist. No client deleted anything, so there is no
 /// conflict to resolve.
 ///
 /// The context for the client's next write stays the same.

@@ -291,7 +291,11 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn a_tally_counts_distinct_nodes_and_distinct_homes(votes: Vec<(u8, bool)>, total: u8, homes: u8) -> bool {
+        fn a_tally_counts_distinct_nodes_and_distinct_homes(
+            votes: Vec<(u8, bool)>,
+            total: u8,
+            homes: u8,
+        ) -> bool {
             let role = |home| if home { Role::Home } else { Role::Fallback };
             let mut tally = Tally::new(needs(total, homes));
             let mut seen: Vec<(u8, bool)> = Vec::new();
@@ -326,8 +330,14 @@ mod tests {
             let gone = gone % 4;
             let cast = |is_counted: &dyn Fn(u8) -> bool| {
                 let mut tally = Tally::joint(needs(2, 0));
-                for (node, set) in votes.iter().map(|(node, set)| (node % 4, set)).filter(|(node, _)| is_counted(*node)) {
-                    tally.add_vote_in(NodeId(node.into()), Role::Fallback, [HomeSet::First, HomeSet::Second, HomeSet::Both][usize::from(set % 3)]);
+                for (node, set) in
+                    votes.iter().map(|(node, set)| (node % 4, set)).filter(|(node, _)| is_counted(*node))
+                {
+                    tally.add_vote_in(
+                        NodeId(node.into()),
+                        Role::Fallback,
+                        [HomeSet::First, HomeSet::Second, HomeSet::Both][usize::from(set % 3)],
+                    );
                 }
                 tally
             };
@@ -337,16 +347,25 @@ mod tests {
             (tally.by, tally.first, tally.second) == (without.by, without.first, without.second)
         }
 
-        fn nodes_that_meet_a_quorum_meet_all_that_it_implies(first: (u8, u8, u8, bool), second: (u8, u8, u8, bool)) -> bool {
-            let [first, second] = [first, second]
-                .map(|(n, total, homes, sloppy)| Needs { n: n % 2 + 2, total: total % 2 + 1, homes: homes % 3, sloppy });
+        fn nodes_that_meet_a_quorum_meet_all_that_it_implies(
+            first: (u8, u8, u8, bool),
+            second: (u8, u8, u8, bool),
+        ) -> bool {
+            let [first, second] = [first, second].map(|(n, total, homes, sloppy)| Needs {
+                n: n % 2 + 2,
+                total: total % 2 + 1,
+                homes: homes % 3,
+                sloppy,
+            });
             // Each bit of `nodes` is a position in the preference list.
             let is_met = |needs: Needs, nodes: u8| {
                 let homes = (nodes % (1 << needs.n)).count_ones();
                 let votes = if needs.sloppy { nodes.count_ones() } else { homes };
                 votes >= needs.total.into() && homes >= needs.homes.into()
             };
-            first.implies(first) && (!first.implies(second) || (0..32).all(|nodes| !is_met(first, nodes) || is_met(second, nodes)))
+            first.implies(first)
+                && (!first.implies(second)
+                    || (0..32).all(|nodes| !is_met(first, nodes) || is_met(second, nodes)))
         }
 
         fn two_majorities_share_a_node(n: u8) -> bool {
@@ -356,7 +375,9 @@ mod tests {
         fn a_resolved_quorum_can_be_met(count: u8, n: u8) -> bool {
             match Quorum::Count(count).resolve(Quorum::One, n) {
                 Ok(needed) => (1..=n).contains(&needed) && needed == count,
-                Err(InvalidRequest::Quorum { asked, n: within }) => asked == count && within == n && !(1..=n).contains(&count),
+                Err(InvalidRequest::Quorum { asked, n: within }) => {
+                    asked == count && within == n && !(1..=n).contains(&count)
+                }
                 Err(InvalidRequest::Replicas { .. } | InvalidRequest::OneValue) => false,
             }
         }

@@ -217,7 +217,8 @@ mod tests {
             let custom = ReadPolicy::Custom(CustomReadPolicy { name: "careless", plan: careless });
             [ReadPolicy::AllAtOnce, ReadPolicy::Hedged { after: None }, custom].into_iter().all(|policy| {
                 let mut plan = delays_ms(policy, &homes, random);
-                let is_in_time = plan.is_sorted_by_key(|(_, ms)| *ms) && plan.iter().all(|(_, ms)| *ms <= 100);
+                let is_in_time =
+                    plan.is_sorted_by_key(|(_, ms)| *ms) && plan.iter().all(|(_, ms)| *ms <= 100);
                 plan.sort_unstable();
                 is_in_time && plan.iter().map(|(node, _)| *node).eq(homes.iter().map(|home| home.node.0))
             })

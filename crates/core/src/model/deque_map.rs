@@ -79,18 +79,18 @@ mod tests {
     use super::*;
 
     cartwheel_laws::laws! {
-            fn the_map_behaves_like_a_tree(steps: Vec<(u8, Option<u8>)>) -> bool {
-                let mut map = DequeMap::default();
-    let mut model = BTreeMap::new();
-                steps.into_iter().all(|(key, value)| {
-                    let key = key % 16;
-                    assert_eq!(map.get(&key), model.get(&key));
-                    match value {
-                        Some(value) => _ = (map.insert(key, value), model.insert(key, value)),
-                        None => assert_eq!(map.remove(&key), model.remove(&key)),
-                    }
-                    map.iter().eq(&model)
-                })
-            }
+        fn the_map_behaves_like_a_tree(steps: Vec<(u8, Option<u8>)>) -> bool {
+            let mut map = DequeMap::default();
+            let mut model = BTreeMap::new();
+            steps.into_iter().all(|(key, value)| {
+                let key = key % 16;
+                assert_eq!(map.get(&key), model.get(&key));
+                match value {
+                    Some(value) => _ = (map.insert(key, value), model.insert(key, value)),
+                    None => assert_eq!(map.remove(&key), model.remove(&key)),
+                }
+                map.iter().eq(&model)
+            })
         }
+    }
 }

@@ -159,7 +159,12 @@ mod tests {
         }
 
         fn keys_with_the_same_token_are_ordered_by_their_names(a: Names, b: Names) -> bool {
-            let others = [(a.0.clone(), a.1.clone(), b.2.clone()), (a.0.clone(), b.1.clone(), b.2.clone()), a.clone(), b];
+            let others = [
+                (a.0.clone(), a.1.clone(), b.2.clone()),
+                (a.0.clone(), b.1.clone(), b.2.clone()),
+                a.clone(),
+                b,
+            ];
             others.iter().all(|b| key(&a).cmp(&key(b)) == a.cmp(b) && (key(&a) == key(b)) == (a == *b))
         }
     }

@@ -198,42 +198,50 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn a_tree_depends_on_the_content_only(changes: Vec<(u8, u8)>) -> bool {
-                let mut content: BTreeMap<u8, u64> = BTreeMap::new();
-                let mut tree = MerkleTree::default();
-                for (name, counter) in changes {
-                    let before = content.insert(name, u64::from(counter)).unwrap_or(0);
-                    tree.replace(&key(name.into()), &siblings(before), &siblings(counter.into()), PARTITIONS);
-                }
-                let mut built = MerkleTree::default();
-                for (name, counter) in content {
-                    built.replace(&key(name.into()), &Siblings::default(), &siblings(counter), PARTITIONS);
-                }
-                tree == built
+        fn a_tree_depends_on_the_content_only(changes: Vec<(u8, u8)>) -> bool {
+            let mut content: BTreeMap<u8, u64> = BTreeMap::new();
+            let mut tree = MerkleTree::default();
+            for (name, counter) in changes {
+                let before = content.insert(name, u64::from(counter)).unwrap_or(0);
+                tree.replace(&key(name.into()), &siblings(before), &siblings(counter.into()), PARTITIONS);
             }
-
-            fn every_token_is_in_the_range_of_its_leaf(token: u64, bits: u8) -> bool {
-                let partitions = 1 << (bits % 17);
-                let leaf = Leaf::of(Token(token), partitions);
-    let partition = Token(token).partition(partitions);
-                let (first, last) = leaf.tokens(partition, partitions);
-                let locate = |token: Token| (Leaf::of(token, partitions), token.partition(partitions));
-                (first..=last).contains(&Token(token)) && locate(first) == (leaf, partition) && locate(last) == (leaf, partition)
+            let mut built = MerkleTree::default();
+            for (name, counter) in content {
+                built.replace(&key(name.into()), &Siblings::default(), &siblings(counter), PARTITIONS);
             }
-
-            fn a_comparison_finds_exactly_the_leaves_with_different_keys(common: Vec<u8>, differing: BTreeSet<u8>) -> bool {
-                let mut ours = MerkleTree::default();
-                for name in common.iter().copied().filter(|name| !differing.contains(name)).collect::<BTreeSet<_>>() {
-                    ours.replace(&key(name.into()), &Siblings::default(), &siblings(1), PARTITIONS);
-                }
-                let mut theirs = ours.clone();
-                for &name in &differing {
-                    theirs.replace(&key(name.into()), &Siblings::default(), &siblings(2), PARTITIONS);
-                }
-                let leaves = differing.iter().map(|&name| Leaf::of(key(name.into()).token(), PARTITIONS).0).collect();
-                compare(&ours, &theirs).1 == leaves
-            }
+            tree == built
         }
+
+        fn every_token_is_in_the_range_of_its_leaf(token: u64, bits: u8) -> bool {
+            let partitions = 1 << (bits % 17);
+            let leaf = Leaf::of(Token(token), partitions);
+            let partition = Token(token).partition(partitions);
+            let (first, last) = leaf.tokens(partition, partitions);
+            let locate = |token: Token| (Leaf::of(token, partitions), token.partition(partitions));
+            (first..=last).contains(&Token(token))
+                && locate(first) == (leaf, partition)
+                && locate(last) == (leaf, partition)
+        }
+
+        fn a_comparison_finds_exactly_the_leaves_with_different_keys(
+            common: Vec<u8>,
+            differing: BTreeSet<u8>,
+        ) -> bool {
+            let mut ours = MerkleTree::default();
+            for name in
+                common.iter().copied().filter(|name| !differing.contains(name)).collect::<BTreeSet<_>>()
+            {
+                ours.replace(&key(name.into()), &Siblings::default(), &siblings(1), PARTITIONS);
+            }
+            let mut theirs = ours.clone();
+            for &name in &differing {
+                theirs.replace(&key(name.into()), &Siblings::default(), &siblings(2), PARTITIONS);
+            }
+            let leaves =
+                differing.iter().map(|&name| Leaf::of(key(name.into()).token(), PARTITIONS).0).collect();
+            compare(&ours, &theirs).1 == leaves
+        }
+    }
 
     /// In theory, the mean number of hashes is 1 + b + sum of b * b^i * (1 - (1 - b^-i)^k), with b = 16
     /// children, i from 1 to d - 1 for d = 4 levels, and k = 100 changed keys. This is 3,180.

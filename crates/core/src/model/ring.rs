@@ -289,7 +289,9 @@ mod tests {
 
     cartwheel_laws::laws! {
         fn the_borrowed_homes_are_those_of_the_placement(before: u8, after: u8, n: u8) -> bool {
-            let ring = |count: u8| Ring::new(&(0..=u64::from(count % 7)).map(NodeId).collect::<Vec<_>>(), 8, 3).unwrap();
+            let ring = |count: u8| {
+                Ring::new(&(0..=u64::from(count % 7)).map(NodeId).collect::<Vec<_>>(), 8, 3).unwrap()
+            };
             let copying = ring(before).moving_to(ring(after).homes().to_vec());
             [ring(before), copying.advanced(), copying].iter().all(|ring| {
                 (0..8).map(Partition).all(|partition| {

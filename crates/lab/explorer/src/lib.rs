@@ -29,7 +29,8 @@ pub type OnProgress<'a> = &'a dyn Fn(u64);
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(
-        "the run has {events} events; the limit is {EVENTS_MAX}. Make it smaller with `cartwheel shrink`, or shorten its `duration`"
+        "the run has {events} events; the limit is {EVENTS_MAX}. Make it smaller with `cartwheel \
+         shrink`, or shorten its `duration`"
     )]
     TooManyEvents { events: u64 },
     #[error("Faults end at {end}, so none can start at {at}. Choose an earlier time.")]

@@ -41,7 +41,8 @@ impl FromStr for Popularity {
             "uniform" if given.is_none() => Ok(Self::Uniform),
             "sequential" if given.is_none() => Ok(Self::Sequential),
             _ => Err(format!(
-                "{text:?} is not one of uniform, zipfian, latest, sequential, zipfian:EXPONENT, latest:EXPONENT"
+                "{text:?} is not one of uniform, zipfian, latest, sequential, zipfian:EXPONENT, \
+                 latest:EXPONENT"
             )),
         }
     }

@@ -28,7 +28,8 @@ impl FromStr for Sizes {
     fn from_str(text: &str) -> Result<Self, String> {
         let bad = |part: &str| {
             format!(
-                "{part:?} is not a size; use at most {BYTES_MAX} bytes, such as 1024, 100..=2000 or 100:9,100000:1"
+                "{part:?} is not a size; use at most {BYTES_MAX} bytes, such as 1024, 100..=2000 or \
+                 100:9,100000:1"
             )
         };
         let bytes = |part: &str| part.trim().parse().ok().filter(|size| *size <= BYTES_MAX);

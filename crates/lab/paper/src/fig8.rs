@@ -85,8 +85,10 @@ pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, Strin
             Section { key: "cartwheel", heading: "efficiency of Cartwheel's own ring", rows: claims },
         ],
         notes: vec![
-            "Cartwheel does not place tokens at random, so the three strategies are a model of placement alone.",
-            "Cartwheel chooses all homes of each partition. The closed form is the best that whole partitions allow.",
+            "Cartwheel does not place tokens at random, so the three strategies are a model of \
+             placement alone.",
+            "Cartwheel chooses all homes of each partition. The closed form is the best that whole \
+             partitions allow.",
         ],
         ..Comparison::default()
     })

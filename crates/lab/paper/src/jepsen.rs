@@ -54,14 +54,16 @@ const RUNS: [Run; 4] = [
         name: "partition, lock",
         has_lock: true,
         published: [1_985, 1_815, 6],
-        why_fewer_are_lost: "Both sides add, and the later value wins. So one side's adds are lost, two or three fifths of all. Riak lost more than the partition explains",
+        why_fewer_are_lost: "Both sides add, and the later value wins. So one side's adds are lost, two \
+            or three fifths of all. Riak lost more than the partition explains",
         ..PARTITIONED
     },
     Run {
         name: "partition, PR, PW",
         is_primary: true,
         published: [1_971, 1_807, 6],
-        why_fewer_are_lost: "Riak acknowledged the adds of both sides. Here only the side with a majority of the primary replicas can add, and its adds are lost only to races",
+        why_fewer_are_lost: "Riak acknowledged the adds of both sides. Here only the side with a \
+            majority of the primary replicas can add, and its adds are lost only to races",
         ..PARTITIONED
     },
     Run {
@@ -129,8 +131,10 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
         notes: vec![
             "The first three runs use last-write-wins, and the fourth merges siblings, with R = W = 1.",
             "The partition cuts n1 and n2 off after 4 % of the adds. Each number is the mean of eight seeds.",
-            "No latencies were published. Here client latency is 20 times that between nodes; if they are equal, the first run loses 0.64.",
-            "The numbers of adds depend on timeouts and on Riak's failure detector, so they have no tolerance.",
+            "No latencies were published. Here client latency is 20 times that between nodes; if they \
+             are equal, the first run loses 0.64.",
+            "The numbers of adds depend on timeouts and on Riak's failure detector, so they have no \
+             tolerance.",
         ],
         ..Comparison::default()
     })

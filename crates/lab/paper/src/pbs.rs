@@ -20,9 +20,11 @@ pub const TRIALS: usize = 1_000_000;
 const TRIALS_MAX: usize = 20_000_000;
 
 const NOTES: [&str; 3] = [
-    "The core runs each put and get on a simulated network. As in the paper, its coordinators are not replicas, and there is no repair.",
+    "The core runs each put and get on a simulated network. As in the paper, its coordinators are not \
+     replicas, and there is no repair.",
     "The check is the paper's WARS model, with four times as many trials and different random numbers.",
-    "The authors report the first time at which 99.9 % of 50,000 fresh trials are consistent. That is lower than the true quantile.",
+    "The authors report the first time at which 99.9 % of 50,000 fresh trials are consistent. That is \
+     lower than the true quantile.",
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -57,7 +57,8 @@ pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> 
         source: "Gonçalves et al., README of \"Dotted Version Vectors\", \"Real World with Riak\"".into(),
         sections: vec![Section { key: "rows", heading: "siblings after the last write", rows }],
         notes: vec![
-            "Version vectors without dots are the planted bug `vectors-without-dots`, which behaves like Riak before 2.0.",
+            "Version vectors without dots are the planted bug `vectors-without-dots`, which behaves \
+             like Riak before 2.0.",
         ],
         figure: Figure { title: "Two clients write one key by turns".into(), panels: vec![panel] },
         ..Comparison::default()

@@ -221,7 +221,8 @@ mod tests {
 
     #[test]
     fn each_part_of_a_response_is_a_version_or_a_tombstone() {
-        let body = b"\r\n--XyZ\r\nContent-Type: a/b\r\n\r\none\r\n--XyZ\r\nX-Riak-Deleted: true\r\n\r\n\r\n--XyZ--\r\n";
+        let body = b"\r\n--XyZ\r\nContent-Type: a/b\r\n\r\none\r\n--XyZ\r\nX-Riak-Deleted: true\r\n\r\n\r\n\
+             --XyZ--\r\n";
         let response = Response::builder().status(300).header(CONTENT_TYPE, "multipart/mixed; boundary=XyZ");
         let response = response.body(Bytes::from_static(body)).expect("a response");
         let (answer, _) = parse_versions(&response).expect("an answer");

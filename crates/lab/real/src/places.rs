@@ -63,7 +63,8 @@ impl Places {
                 continue;
             }
             if !network.can_detour() {
-                let what = "packets between zones can be delayed only as root, with `ip` and TAP devices, and without --loopback";
+                let what = "packets between zones can be delayed only as root, with `ip` and TAP \
+                    devices, and without --loopback";
                 return Err(PlayError::Unplayable { key: "zone", what: what.to_owned() });
             }
             network

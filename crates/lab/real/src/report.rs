@@ -233,7 +233,8 @@ impl Report {
         if let Some(left @ 1..) = clients.requests_after_duration {
             writeln!(
                 f,
-                "              {left} requests in the file were not replayed, because `duration` ends before them"
+                "              {left} requests in the file were not replayed, because `duration` ends \
+                 before them"
             )?;
         }
         writeln!(f, "availability  {}", percent(self.availability))?;
@@ -243,7 +244,8 @@ impl Report {
             let stale = count(Counter::StaleReads);
             writeln!(
                 f,
-                "staleness     {stale} gets were stale, {writes} broke read-your-writes, {reads} broke monotonic reads"
+                "staleness     {stale} gets were stale, {writes} broke read-your-writes, {reads} broke \
+                 monotonic reads"
             )?;
         }
         Ok(())

@@ -22,10 +22,12 @@ pub type Ignored = BTreeMap<String, &'static str>;
 const PLAYED: [(&str, &str, &str); 5] = [
     (
         "cluster",
-        "defaults nodes spares partitions n old_ring zones weights homes r w read_policy hedge_after request_timeout replica_timeout \
-         fallbacks_fill_reads founding_wait storage_wait_max suspect_after hint_interval hint_bytes_max siblings_bytes_max \
-         past_entries_max anti_entropy_interval swim_interval gossip_interval reap_after tombstone_retention replication \
-         background_latency_target background_window background_rate_min background_rate_max background_pause_factor",
+        "defaults nodes spares partitions n old_ring zones weights homes r w read_policy hedge_after \
+         request_timeout replica_timeout fallbacks_fill_reads founding_wait storage_wait_max \
+         suspect_after hint_interval hint_bytes_max siblings_bytes_max past_entries_max \
+         anti_entropy_interval swim_interval gossip_interval reap_after tombstone_retention replication \
+         background_latency_target background_window background_rate_min background_rate_max \
+         background_pause_factor",
         "only the simulator has this setting",
     ),
     ("network", "loss between_zones", "the nodes use the machine's network"),
@@ -151,7 +153,8 @@ pub mod tests {
         assert_eq!(ignored("cluster = { nodes = 3, w = 3, hints = true }\nnetwork.loss = 0.1"), [""; 0]);
         assert_eq!(
             ignored(
-                "rest = '1s'\ncluster = { nodes = 3, hints = false, reuses_names = true }\ndisk.update_bytes = 9"
+                "rest = '1s'\ncluster = { nodes = 3, hints = false, reuses_names = true }\n\
+                 disk.update_bytes = 9"
             ),
             ["cluster.hints", "cluster.reuses_names", "disk.update_bytes", "rest"]
         );

@@ -105,7 +105,8 @@ impl Replay<'_> {
             let name = &boot.origin.name;
             let number = boot.origin.boot;
             let line = format!(
-                "{name} boot {number}: its beginning was deleted; it cannot be re-executed, but --key and --report show what is left"
+                "{name} boot {number}: its beginning was deleted; it cannot be re-executed, but --key \
+                 and --report show what is left"
             );
             return self.note(line);
         };

@@ -448,7 +448,8 @@ mod tests {
     #[test]
     fn the_ring_depends_on_the_weights_of_the_members() {
         let text = format!(
-            "{GOOD}\nweight = 3\nzone = \"east\"\n[[member]]\nname = \"n2\"\npeer = \"127.0.0.1:1\"\nzone = \"west\""
+            "{GOOD}\nweight = 3\nzone = \"east\"\n[[member]]\nname = \"n2\"\npeer = \"127.0.0.1:1\"\n\
+             zone = \"west\""
         );
         let settings = parse(&text).and_then(Settings::new).expect("valid");
         let owns = |name| {
@@ -582,7 +583,8 @@ mod tests {
             (GOOD.replace("node = \"n1\"", "node = \"n9\""), "peer: 127.0.0.1:8099 belongs to member \"n1\""),
             (
                 GOOD.replace("n = 1", "advertise = \"10.0.0.1:8099\"\nn = 1"),
-                "advertise: 10.0.0.1:8099 is not the address that members use for this node; use 127.0.0.1:8099",
+                "advertise: 10.0.0.1:8099 is not the address that members use for this node; use \
+                 127.0.0.1:8099",
             ),
             (
                 GOOD.replace("node = \"n1\"", "node = \"n9\"")

@@ -461,12 +461,14 @@ impl Server {
     fn explain(&self, why: NotReadyReason) -> String {
         match why {
             NotReadyReason::Occupied { peer } => format!(
-                "it is turned away by {}, which has accepted another process under the same name; stop one of the two",
+                "it is turned away by {}, which has accepted another process under the same name; stop \
+                 one of the two",
                 self.peers.name(peer)
             ),
             NotReadyReason::Starting if self.lists_only_itself && self.may_rejoin => {
                 format!(
-                    "{why}, and is listening for former peers before it bootstraps a cluster (founding_wait_ms)"
+                    "{why}, and is listening for former peers before it bootstraps a cluster \
+                     (founding_wait_ms)"
                 )
             }
             NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers()),

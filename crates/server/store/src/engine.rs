@@ -311,7 +311,8 @@ impl Engine {
         // The next start would reject an emptied directory that contains only the cluster state.
         self.check_in_place().map_err(failed)?;
         if let Err(error) = self.db.secure_removals(cluster.fence) {
-            tracing::warn!(%error, "the removal log cannot be written, so this node will not agree to reap tombstones");
+            tracing::warn!(%error, "the removal log cannot be written, so this node will not agree to \
+                reap tombstones");
         }
         let mut saved = lock(&self.saved_cluster);
         cluster_file::write(self.data_directory(), cluster).map_err(EngineError::Io).map_err(failed)?;

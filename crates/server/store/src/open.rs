@@ -269,6 +269,7 @@ fn adopt_cluster(engine: &Engine, cluster: &Cluster) {
     let secured = engine.db.secure_removals(cluster.fence);
     let copied = if cluster_file::are_intact(dir) { Ok(()) } else { cluster_file::write(dir, cluster) };
     if let Err(error) = secured.and(copied.map_err(Into::into)) {
-        tracing::warn!(%error, "the store is less protected against damage until the cluster state is saved again");
+        tracing::warn!(%error, "the store is less protected against damage until the cluster state is \
+            saved again");
     }
 }

@@ -25,7 +25,8 @@ pub(crate) fn restrict_access(dir: &Path) {
             tracing::info!(%path, was, "other users could access the data directory; changed its mode to 0700");
         }
         Err(error) => {
-            tracing::warn!(%path, %error, "other users may be able to access the data directory, and its mode cannot be changed");
+            tracing::warn!(%path, %error, "other users may be able to access the data directory, and its \
+                mode cannot be changed");
         }
     }
 }

@@ -75,7 +75,8 @@ pub fn check_and_repair(
         store = store.0,
         percent_of_keys = format!("{:.2}", 100.0 * share.min(1.0)),
         uncovered,
-        "the data directory lost data; it continues as a new store, and compares the affected keys with the other replicas"
+        "the data directory lost data; it continues as a new store, and compares the affected keys \
+         with the other replicas"
     );
     Ok(store)
 }

@@ -26,7 +26,8 @@ pub enum RestoreError {
     NoBackup { path: PathBuf },
     #[error("{}: it already contains data; move it away first", path.display())]
     Occupied { path: PathBuf },
-    #[error("{}: it already contains data, and its node is running; stop the node, then move the data away", path.display())]
+    #[error("{}: it already contains data, and its node is running; stop the node, then move the data \
+             away", path.display())]
     InUse { path: PathBuf },
     #[error("{} cannot be restored: {reason}; copy it again, or use another backup", path.display())]
     Broken { path: PathBuf, reason: String },

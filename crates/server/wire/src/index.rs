@@ -48,19 +48,21 @@ mod tests {
     use crate::limits::KEY_BYTES_MAX;
 
     cartwheel_laws::laws! {
-            fn entries_are_decoded_unchanged_and_sorted_by_their_parts(a: [Vec<u8>; 5], b: [Vec<u8>; 5]) -> bool {
-                // Use only a few distinct bytes, so that common prefixes, zeros and escapes are likely.
-                let few = |parts: [Vec<u8>; 5]| {
-                    parts.map(|part| part.iter().map(|byte| [0, 1, 2, 0xff][usize::from(byte % 4)]).collect::<Vec<u8>>())
-                };
-                let a = few(a);
-    let b = few(b);
-                let encoded = |parts: &[Vec<u8>; 5]| index_prefix(&parts.each_ref().map(Vec::as_slice));
-                let x = encoded(&a);
-    let y = encoded(&b);
-                x.cmp(&y) == a.cmp(&b) && decode_index_key(&x).as_ref() == Ok(&a)
-            }
+        fn entries_are_decoded_unchanged_and_sorted_by_their_parts(a: [Vec<u8>; 5], b: [Vec<u8>; 5]) -> bool {
+            // Use only a few distinct bytes, so that common prefixes, zeros and escapes are likely.
+            let few = |parts: [Vec<u8>; 5]| {
+                parts.map(|part| {
+                    part.iter().map(|byte| [0, 1, 2, 0xff][usize::from(byte % 4)]).collect::<Vec<u8>>()
+                })
+            };
+            let a = few(a);
+            let b = few(b);
+            let encoded = |parts: &[Vec<u8>; 5]| index_prefix(&parts.each_ref().map(Vec::as_slice));
+            let x = encoded(&a);
+            let y = encoded(&b);
+            x.cmp(&y) == a.cmp(&b) && decode_index_key(&x).as_ref() == Ok(&a)
         }
+    }
 
     #[test]
     fn the_format_is_frozen() {

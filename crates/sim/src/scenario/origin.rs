@@ -62,7 +62,8 @@ impl Origin {
             None => (
                 version.clone(),
                 format!(
-                    "that build recorded no commit; in a clone of Cartwheel, look for one whose Cargo.toml has the version {version}"
+                    "that build recorded no commit; in a clone of Cartwheel, look for one whose \
+                     Cargo.toml has the version {version}"
                 ),
             ),
         };

@@ -212,8 +212,9 @@ think = { fixed = { value = "5ms" } }
         let negative = error_after("5ms", "-5ms");
         assert_eq!(
             negative,
-            "a.toml:11: workload.cart.think.fixed.value: invalid value: string \"-5ms\", expected a duration of 0 or more \
-             with its unit, such as \"250us\", \"5ms\" or \"1m 30s\""
+            "a.toml:11: workload.cart.think.fixed.value: invalid value: \
+            string \"-5ms\", expected a duration of 0 or more with its unit, such as \"250us\", \"5ms\" \
+            or \"1m 30s\""
         );
         let typo = error_after("settle", "setle");
         assert!(typo.starts_with("a.toml:5: setle: unknown field `setle`; did you mean `settle`?"), "{typo}");
@@ -248,7 +249,8 @@ think = { fixed = { value = "5ms" } }
             "[[fault]]\ncrash = { at = \"1s\", lasts = \"1s\", node = 4 }\n[workload",
         );
         assert_eq!(node, "a.toml:8: fault[0]: node 4; allowed: 1 to 3 (cluster.nodes + cluster.spares)");
-        let second = "[[fault]]\ncrash = { at = \"1s\", lasts = \"1s\", node = 1 }\n\n[[fault]]\nclock_jump = { at = \"1s\", by_ms = 1, node = 4 }\n";
+        let second = "[[fault]]\ncrash = { at = \"1s\", lasts = \"1s\", node = 1 }\n\n[[fault]]\n\
+                      clock_jump = { at = \"1s\", by_ms = 1, node = 4 }\n";
         let second = error_after("[workload", &format!("{second}[workload"));
         assert!(second.starts_with("a.toml:11: fault[1]: node 4"), "{second}");
         let visit = |visit: &str| error_after("[workload", &format!("[[visit]]\n{visit}\n[workload"));

@@ -20,8 +20,9 @@ impl Scenario {
         }
         let key = format!("workload.{}.think", self.workload.kind.name());
         let message = format!(
-            "below {VISIT_TIME_MIN}, and so are the latencies of the network and the disks, so the run would not end; \
-             allowed: a pause of {VISIT_TIME_MIN} or more, or such a `network.latency`"
+            "below {VISIT_TIME_MIN}, and so are the latencies of the network and the \
+            disks, so the run would not end; allowed: a pause of {VISIT_TIME_MIN} or more, or such a \
+            `network.latency`"
         );
         Err((key, message))
     }

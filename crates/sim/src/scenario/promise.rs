@@ -148,7 +148,8 @@ impl Promise {
                 "Two writes got the same version number, so nodes can mistake one for the other and lose it"
             }
             Self::ClockMonotone => {
-                "A node gave a write a wrong version number, so other nodes can mistake it for an older write and lose it"
+                "A node gave a write a wrong version number, so other nodes can mistake it for an \
+                 older write and lose it"
             }
             Self::OncePerRequest => "One write of a client was stored as two",
             Self::DurableAck => "A node did not durably keep what it had acknowledged",
@@ -160,7 +161,8 @@ impl Promise {
             Self::Placement => "Data is assigned to the wrong nodes",
             Self::HandoffSafe => "A node deleted data too early",
             Self::RingConverge => {
-                "The nodes have not finished a membership change, disagree on the members, or reverted to an earlier state"
+                "The nodes have not finished a membership change, disagree on the members, or reverted \
+                 to an earlier state"
             }
             Self::TreeTruth => {
                 "A Merkle tree does not match the data on its disk, so repairs can miss differences"
@@ -175,7 +177,8 @@ impl Promise {
             Self::NoUndo => "A write was replaced by an older one",
             Self::ListingTruth => "A listing lacks a key that exists, or contains one that does not",
             Self::ContextTruth => {
-                "A response tells its client the wrong versions, so the client's next write can replace too much or too little"
+                "A response tells its client the wrong versions, so the client's next write can \
+                 replace too much or too little"
             }
             Self::HintsSuffice => "Without anti-entropy, a write did not reach all of its replicas",
             Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",

@@ -65,7 +65,8 @@ impl<'de> Deserialize<'de> for ReadPolicySpec {
         all.iter().copied().find(|policy| policy.name() == name).ok_or_else(|| {
             let names: Vec<String> = all.iter().map(|policy| format!("`{}`", policy.name())).collect();
             de::Error::custom(format!(
-                "unknown variant `{}`, expected one of {}; a custom policy runs only in the program that defines it",
+                "unknown variant `{}`, expected one of {}; a custom policy runs only in the program \
+                 that defines it",
                 name.escape_debug(),
                 names.join(", ")
             ))

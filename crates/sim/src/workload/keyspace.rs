@@ -135,7 +135,8 @@ mod tests {
     #[test]
     fn a_hotspot_gets_its_share_of_the_visits() {
         let hot = keyspace(
-            "registers = { clients = 1, keys = 50, rate = 1, popularity = { hotspot = { keys = 0.1, operations = 0.8 } } }",
+            "registers = \
+            { clients = 1, keys = 50, rate = 1, popularity = { hotspot = { keys = 0.1, operations = 0.8 } } }",
         );
         let hits: usize = count_choices(&hot)[..5].iter().sum();
         assert!((7_850..8_150).contains(&hits), "{hits}");

@@ -70,11 +70,11 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn only_existing_ranks_are_chosen(theta: u8, count: u16, seed: u64) -> bool {
-                let count = 1 + u32::from(count) % 500;
-                let ranks = Ranks::new(count, f64::from(theta) / 25.0);
-    let mut stream = Streams::new(seed).stream(Component::Keys);
-                (0..200).all(|_| ranks.draw(count as usize, &mut stream) < count as usize)
-            }
+        fn only_existing_ranks_are_chosen(theta: u8, count: u16, seed: u64) -> bool {
+            let count = 1 + u32::from(count) % 500;
+            let ranks = Ranks::new(count, f64::from(theta) / 25.0);
+            let mut stream = Streams::new(seed).stream(Component::Keys);
+            (0..200).all(|_| ranks.draw(count as usize, &mut stream) < count as usize)
         }
+    }
 }

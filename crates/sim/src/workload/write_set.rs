@@ -109,27 +109,34 @@ mod tests {
     use super::*;
 
     cartwheel_laws::laws! {
-            fn a_write_set_behaves_like_a_set_of_numbers(a: (Vec<u16>, u16), b: (Vec<u16>, u16), gone: u16) -> bool {
-                let of = |(places, floor): (Vec<u16>, u16)| {
-                    let floor = usize::from(floor % 800).saturating_sub(400);
-                    let mut places: BTreeSet<usize> = places.iter().map(|place| usize::from(place % 600)).collect();
-                    let mut set = WriteSet::default();
-                    places.iter().for_each(|place| set.insert(*place));
-                    set.forget_before(floor);
-                    set.remove((gone % 600).into());
-                    places.remove(&(gone % 600).into());
-                    (set, places.split_off(&floor), floor)
-                };
-                let (ours, a, our_floor) = of(a);
-    let (theirs, b, their_floor) = of(b);
-                let floor = our_floor.max(their_floor);
-    let mut both = ours.clone();
-                both.join(&theirs);
-                let left: Vec<usize> = a.difference(&b).copied().filter(|place| *place >= floor).collect();
-                (0..700).all(|place| ours.contains(place) == a.contains(&place))
-                    && (0..700).all(|place| both.contains(place) == (place >= floor && (a.contains(&place) || b.contains(&place))))
-                    && ours.without(&theirs).eq(left.iter().copied())
-                    && (ours.is_within(&theirs), ours.is_within(&both)) == (left.is_empty(), true)
-            }
+        fn a_write_set_behaves_like_a_set_of_numbers(
+            a: (Vec<u16>, u16),
+            b: (Vec<u16>, u16),
+            gone: u16,
+        ) -> bool {
+            let of = |(places, floor): (Vec<u16>, u16)| {
+                let floor = usize::from(floor % 800).saturating_sub(400);
+                let mut places: BTreeSet<usize> =
+                    places.iter().map(|place| usize::from(place % 600)).collect();
+                let mut set = WriteSet::default();
+                places.iter().for_each(|place| set.insert(*place));
+                set.forget_before(floor);
+                set.remove((gone % 600).into());
+                places.remove(&(gone % 600).into());
+                (set, places.split_off(&floor), floor)
+            };
+            let (ours, a, our_floor) = of(a);
+            let (theirs, b, their_floor) = of(b);
+            let floor = our_floor.max(their_floor);
+            let mut both = ours.clone();
+            both.join(&theirs);
+            let left: Vec<usize> = a.difference(&b).copied().filter(|place| *place >= floor).collect();
+            (0..700).all(|place| ours.contains(place) == a.contains(&place))
+                && (0..700).all(|place| {
+                    both.contains(place) == (place >= floor && (a.contains(&place) || b.contains(&place)))
+                })
+                && ours.without(&theirs).eq(left.iter().copied())
+                && (ours.is_within(&theirs), ours.is_within(&both)) == (left.is_empty(), true)
         }
+    }
 }

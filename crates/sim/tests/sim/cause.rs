@@ -127,9 +127,8 @@ const FAILURES: [(&str, &[&str], &[&str]); 26] = [
     ),
     (
         "lying-syncs",
-        &[
-            "n2 had only pretended to sync it during the fault at 1.000 s (the disk of n2 skips syncs), and lost it due to the fault at 2.500 s",
-        ],
+        &["n2 had only pretended to sync it during the fault at 1.000 s (the disk of n2 skips \
+             syncs), and lost it due to the fault at 2.500 s"],
         &["are slow"],
     ),
     (

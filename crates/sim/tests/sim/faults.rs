@@ -9,7 +9,8 @@ use cartwheel_sim::internal::{Counter, Scenario};
 fn scenario(rest: &str) -> Scenario {
     let workload = "workload.cart = { clients = 1, carts = 2, think.fixed.value = '100ms' }";
     let text = format!(
-        "name = ''\nabout = ''\nduration = '2s'\nsettle = '30s'\n{workload}\n[cluster]\npartitions = 8\n{rest}"
+        "name = ''\nabout = ''\nduration = '2s'\nsettle = '30s'\n{workload}\n[cluster]\npartitions = \
+         8\n{rest}"
     );
     text.parse().unwrap_or_else(|error| panic!("{error}"))
 }
@@ -99,7 +100,8 @@ fn a_second_loss_is_within_the_budget_only_if_it_waits_for_healing() {
 #[test]
 fn the_cluster_does_not_heal_while_a_node_cannot_fetch_its_data() {
     let wipe = "wipe_disk = { at = '300ms', lasts = '10ms', node = 1 }";
-    let second = "after = { at = '400ms', event = 'healed', then = [{ wipe_disk = { at = '0s', lasts = '10ms', node = 2 } }] }";
+    let second = "after = \
+                  { at = '400ms', event = 'healed', then = [{ wipe_disk = { at = '0s', lasts = '10ms', node = 2 } }] }";
     let cut = "partition = { at = '300ms', lasts = '2s', side = [1] }";
     let wipes = |faults: &[&str]| {
         count(&with_faults("nodes = 3\ngossip_interval = '50ms'", faults).run(1), Counter::DiskWipes)

@@ -7,7 +7,8 @@ use cartwheel_sim::scenario::Span;
 
 fn scenario(seconds: u32, tables: &str) -> Scenario {
     let text = format!(
-        "name = \"small\"\nabout = \"\"\nduration = \"{seconds}s\"\nsettle = \"60s\"\n[cluster]\nnodes = 3\n{tables}"
+        "name = \"small\"\nabout = \"\"\nduration = \"{seconds}s\"\nsettle = \"60s\"\n[cluster]\nnodes \
+         = 3\n{tables}"
     );
     text.parse().unwrap_or_else(|error| panic!("{error}"))
 }

@@ -114,7 +114,8 @@ fn each_field_of_a_map_is_a_key_and_a_leader_compares_and_sets() {
         lines.iter().filter(|line| line.is_final).map(|line| line.key.as_str()).collect();
     assert!(keys.len() > 2 && lines.iter().all(|line| keys.contains(&*line.key)), "{keys:?}");
     let (report, lines) = history(&scenario(
-        "cluster = { nodes = 3, replication = 'leader' }\nworkload.ycsb = { mix = 'f', clients = 5, keys = 1, rate = 200 }",
+        "cluster = { nodes = 3, replication = 'leader' }\nworkload.ycsb = \
+         { mix = 'f', clients = 5, keys = 1, rate = 200 }",
     ));
     let conflicts = lines.iter().filter(|line| line.f == "cas" && line.kind == "fail").count() as u64;
     assert!(conflicts > 0 && conflicts == report.measurements.conflicts, "{report}");

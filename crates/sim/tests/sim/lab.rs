@@ -55,10 +55,10 @@ fn rows_agree_with_the_metrics_of_the_report() {
 fn a_partition_cuts_clients_off_with_their_zone() {
     let with = |setting: &str| {
         let rest = format!(
-            "nodes = 6\n[workload.registers]\nclients = 6\nkeys = 50\nread = 0\nrate = 10\nretries = 3\n{setting}\n\
-             [[zone]]\nname = 'east'\nnodes = [1, 2, 3]\n\
-             [[zone]]\nname = 'west'\nnodes = [4, 5, 6]\n\
-             [[fault]]\npartition = {{ at = '100ms', lasts = '6s', side = [4, 5, 6] }}"
+            "nodes = 6\n[workload.registers]\nclients = 6\nkeys = 50\nread = 0\n\
+            rate = 10\nretries = 3\n{setting}\n[[zone]]\nname = 'east'\nnodes = [1, 2, 3]\n[[zone]]\n\
+            name = 'west'\nnodes = [4, 5, 6]\n[[fault]]\n\
+            partition = {{ at = '100ms', lasts = '6s', side = [4, 5, 6] }}"
         );
         let (report, rows) = with_rows(&scenario(6, &rest), |row| {
             (row.outcome == "ok" && (200_000..6_000_000).contains(&row.end_us))

@@ -12,7 +12,8 @@ const CARTS: &str = "[workload.cart]\nclients = 6\ncarts = 2\nthink = { exponent
 /// `rest` continues the `[cluster]` section.
 fn text(rest: &str) -> String {
     format!(
-        "name = 'a'\nabout = ''\nduration = '4s'\nsettle = '30s'\n[cluster]\nnodes = 3\nreplication = 'leader'\n{rest}"
+        "name = 'a'\nabout = ''\nduration = '4s'\nsettle = '30s'\n[cluster]\nnodes = 3\nreplication = \
+         'leader'\n{rest}"
     )
 }
 

@@ -89,7 +89,8 @@ fn a_seed_gives_an_open_loop_the_same_visits_whatever_the_cluster_does() {
 
 #[test]
 fn neither_a_long_backoff_nor_a_very_slow_disk_outlasts_the_faults() {
-    let workload = "[workload.cart]\nclients = 8\ncarts = 8\nrate = 50\n[[fault]]\nkill = { at = '1s', lasts = '1s', node = 1 }";
+    let workload = "[workload.cart]\nclients = 8\ncarts = 8\nrate = 50\n[[fault]]\nkill = \
+         { at = '1s', lasts = '1s', node = 1 }";
     for keys in [
         "[workload]\nbackoff = '10m'",
         "[disk]\nslow = [{ node = 2, factor = 10_000 }, { node = 3, factor = 10_000 }]",
@@ -212,8 +213,9 @@ fn each_row_of_a_file_is_one_request() {
 #[test]
 #[ignore = "second tier: slow"]
 fn the_final_reads_do_not_swamp_slow_disks() {
-    let tables = "partitions = 8\nanti_entropy_interval = '5s'\nrequest_timeout = '5s'\nreplica_timeout = '500ms'\nstorage_wait_max = '0s'\n\
-                  [disk]\nread = { fixed = { value = '60ms' } }\ndevice = { scanned = '1us', kib = '1us' }\n\
+    let tables = "partitions = 8\nanti_entropy_interval = '5s'\nrequest_timeout = '5s'\n\
+                  replica_timeout = '500ms'\nstorage_wait_max = '0s'\n[disk]\n\
+                  read = { fixed = { value = '60ms' } }\ndevice = { scanned = '1us', kib = '1us' }\n\
                   [workload.registers]\nclients = 50\nkeys = 5_000\nread = 0\nrate = 100";
     let report = scenario(20, tables).run(1);
     assert!(report.expectations_hold && report.simulated_ns > 90_000_000_000, "{report}");

@@ -16,7 +16,12 @@ fn all_homes(get: &ReadChoice<'_>) -> Vec<PlannedRead> {
 }
 
 fn scenario(cluster: &str, rest: &str) -> Scenario {
-    format!("name = 'a'\nabout = ''\nduration = '1500ms'\nsettle = '60s'\ncluster = {{ nodes = 3, r = 1, {cluster} }}\n{rest}").parse().unwrap()
+    format!(
+        "name = 'a'\nabout = ''\nduration = '1500ms'\nsettle = '60s'\ncluster = \
+         {{ nodes = 3, r = 1, {cluster} }}\n{rest}"
+    )
+    .parse()
+    .unwrap()
 }
 
 static LONGEST_QUEUE: AtomicU32 = AtomicU32::new(0);

@@ -57,8 +57,9 @@ fn shrinking_keeps_a_rare_coincidence() {
         let cart = 1 + step % 3;
         let node = 1 + step % 3;
         text += &format!(
-            "[[visit]]\nat = '{at}ms'\nclient = 1\ncart = {cart}\ndoes = 'add_blindly'\nwrite = {{ node = {node} }}\n\
-             [[fault]]\nslow_node = {{ at = '{at}ms', lasts = '10ms', node = {node}, factor = 2 }}\n"
+            "[[visit]]\nat = '{at}ms'\nclient = 1\ncart = {cart}\ndoes = 'add_blindly'\n\
+            write = {{ node = {node} }}\n[[fault]]\n\
+            slow_node = {{ at = '{at}ms', lasts = '10ms', node = {node}, factor = 2 }}\n"
         );
     }
     check_shrinking(Flaw::RepairTreatsMissingAsStale, text.parse().expect("a scenario"), 1, 1_500);

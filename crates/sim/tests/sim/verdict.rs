@@ -184,7 +184,8 @@ fn replicas_that_nothing_repairs_are_reported_as_different() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_run_does_not_end_while_a_write_is_in_flight() {
-    let late = "[[fault]]\nlate_link = { at = \"0s\", lasts = \"1s\", from = [1], to = [2], percent = 100, by = \"1h\" }";
+    let late = "[[fault]]\nlate_link = \
+         { at = \"0s\", lasts = \"1s\", from = [1], to = [2], percent = 100, by = \"1h\" }";
     let report = scenario("duration = \"1s\"\nsettle = \"5s\"", &format!("{CARTS}{late}")).run(1);
     assert!(report.expectations_hold && report.simulated_ns > 1_800_000_000_000, "{report}");
 }
@@ -192,7 +193,8 @@ fn a_run_does_not_end_while_a_write_is_in_flight() {
 #[test]
 fn a_bucket_with_one_value_does_not_turn_off_the_checks_of_others() {
     let tables = format!(
-        "{CARTS}buckets = 2\n[[fault]]\nset_props = {{ at = \"0s\", node = 1, bucket = 1, allow_mult = false }}"
+        "{CARTS}buckets = 2\n[[fault]]\nset_props = \
+         {{ at = \"0s\", node = 1, bucket = 1, allow_mult = false }}"
     );
     let report = scenario("duration = \"2s\"\nsettle = \"30s\"", &tables).run(1);
     assert!(
@@ -209,7 +211,8 @@ fn settings_that_no_run_can_have_are_refused() {
         ("[[fault]]\nset_props = { at = \"1s\", node = 1, node_confirms = 4 }", "node_confirms: 4"),
     ] {
         let text = format!(
-            "name = \"small\"\nabout = \"\"\nduration = \"3s\"\nsettle = \"5s\"\n[cluster]\nnodes = 3\n{CARTS}{tables}"
+            "name = \"small\"\nabout = \"\"\nduration = \"3s\"\nsettle = \"5s\"\n[cluster]\nnodes = 3\n\
+             {CARTS}{tables}"
         );
         let error = text.parse::<Scenario>().expect_err(message).to_string();
         assert!(error.contains(message), "{error}");

@@ -14,9 +14,17 @@ fn run(duration: &str, rest: &str) -> Report {
 #[test]
 fn a_write_that_a_later_put_overwrites_is_not_lost() {
     let lost = |judge_every| {
-        let clients = "workload.registers = { clients = 5, keys = 2, read = 0, strict = 1, think.exponential.mean = '200ms' }";
+        let clients = "workload.registers = \
+             { clients = 5, keys = 2, read = 0, strict = 1, think.exponential.mean = '200ms' }";
         let slow = "network.latency.fixed.value = '20ms'";
-        run("12s", &format!("judge_every = '{judge_every}'\ncluster = {{ nodes = 3, last_write_wins = true }}\n{slow}\n{clients}")).lost_writes
+        run(
+            "12s",
+            &format!(
+                "judge_every = '{judge_every}'\ncluster = {{ nodes = 3, last_write_wins = true }}\n{slow}\n\
+             {clients}"
+            ),
+        )
+        .lost_writes
     };
     assert!(lost("0s") <= 8, "only the last write of a client to a key can be lost");
     assert_eq!(lost("1s"), lost("0s"));
@@ -115,7 +123,10 @@ const LONG_TAIL: &str = "network.latency.pareto = { min = '1ms', alpha = 1.2, ma
 fn both_designs_wait_for_earlier_messages_or_neither_does() {
     let medians = |ordered| {
         ["leaderless", "leader"].map(|design| {
-            let rest = format!("cluster = {{ nodes = 3, replication = '{design}' }}\nnetwork.ordered = {ordered}\n{LONG_TAIL}");
+            let rest = format!(
+                "cluster = {{ nodes = 3, replication = '{design}' }}\nnetwork.ordered = {ordered}\n\
+                 {LONG_TAIL}"
+            );
             run("1s", &rest).puts.latency.p50_us
         })
     };
@@ -160,7 +171,8 @@ fn a_deposed_leader_gets_no_confirmation() {
 fn only_the_suspicion_of_a_reachable_node_is_false() {
     let suspicions = |fault| {
         let rest = format!(
-            "cluster.nodes = 4\nworkload.registers = {{ clients = 20, keys = 20, rate = 60 }}\nfault = [{{ {fault} }}]"
+            "cluster.nodes = 4\nworkload.registers = {{ clients = 20, keys = 20, rate = 60 }}\nfault = \
+             [{{ {fault} }}]"
         );
         let report = run("2s", &rest);
         (report.count_of(Counter::Suspicions), report.measurements.false_suspicions.unwrap())

@@ -68,8 +68,8 @@ mod tests {
 
     #[test]
     fn a_multipart_body_is_split_into_its_versions() {
-        let body = b"\r\n--XyZ\r\nContent-Type: a/b\r\n\r\none\r\n\r\nstill\r\n--XyZ\r\nX-Riak-Deleted: true\r\n\r\n\
-                     \r\n--XyZ\r\nEtag: 7\r\n\r\n\x00\xff\r\n--XyZ--\r\n";
+        let body = b"\r\n--XyZ\r\nContent-Type: a/b\r\n\r\none\r\n\r\nstill\r\n--XyZ\r\n\
+                     X-Riak-Deleted: true\r\n\r\n\r\n--XyZ\r\nEtag: 7\r\n\r\n\x00\xff\r\n--XyZ--\r\n";
         let versions = versions(&response(body)).expect("well formed");
         let values: Vec<&[u8]> = versions.iter().map(|version| &version.value[..]).collect();
         assert_eq!(values, [&b"one\r\n\r\nstill"[..], b"", b"\x00\xff"]);

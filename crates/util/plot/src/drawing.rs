@@ -54,7 +54,8 @@ impl fmt::Display for Figure {
         for (light, dark) in [PAGE, TEXT, GRID, BAND].into_iter().chain(PALETTE) {
             write!(
                 f,
-                " [fill=\"#{light:06X}\"] {{ fill: #{dark:06x} }} [stroke=\"#{light:06X}\"] {{ stroke: #{dark:06x} }}"
+                " [fill=\"#{light:06X}\"] {{ fill: #{dark:06x} }} [stroke=\"#{light:06X}\"] \
+                 {{ stroke: #{dark:06x} }}"
             )?;
         }
         write!(f, " }}</style>{rest}")

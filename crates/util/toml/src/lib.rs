@@ -124,7 +124,8 @@ mod tests {
 
     #[test]
     fn values_of_all_types_are_read() {
-        let text = "size = 0xffff_ffff_ffff_ffff\nshare = 0.5\nfault = [{ crash = { node = 2 } }, { pause = 3 }, \"stop\"]";
+        let text = "size = 0xffff_ffff_ffff_ffff\nshare = 0.5\nfault = [{ crash = { node = 2 } }, \
+             { pause = 3 }, \"stop\"]";
         let fault = vec![Fault::Crash { node: 2 }, Fault::Pause(3), Fault::Stop];
         assert_eq!(parse(text), Ok(File { size: u64::MAX, share: Some(0.5), fault }));
     }

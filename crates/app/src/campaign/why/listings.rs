@@ -69,7 +69,8 @@ impl Inquiry<'_> {
             format!("{wrote}, with a time to live. It had expired, or the result was stale")
         } else {
             format!(
-                "That result was stale, as any query can be: {wrote}, which was acknowledged before the query began"
+                "That result was stale, as any query can be: {wrote}, which was acknowledged before \
+                 the query began"
             )
         }
     }

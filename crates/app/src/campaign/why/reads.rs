@@ -44,14 +44,17 @@ impl<'a> Inquiry<'a> {
         let fresh =
             states.fold(answer.siblings.clone(), |all, one| all.merge(&one.siblings, Policy::KeepSiblings));
         self.passes_with(index, fresh).then(|| {
-            Finding::new(&read.key, [
-                read.in_words(),
-                format!(
-                    "That read was stale, which is possible unless PR + PW > N: {}, which was acknowledged before the read began. With a fresh \
-                     response, the run passes",
-                    last.first.in_words()
-                ),
-            ])
+            Finding::new(
+                &read.key,
+                [
+                    read.in_words(),
+                    format!(
+                        "That read was stale, which is possible unless PR + PW > N: {}, which was \
+                         acknowledged before the read began. With a fresh response, the run passes",
+                        last.first.in_words()
+                    ),
+                ],
+            )
         })
     }
 
@@ -137,15 +140,23 @@ impl<'a> Inquiry<'a> {
         let reads = self.earlier_answers(new.index);
         let wrote = new.first.in_words();
         match reads[..] {
-            [first, .., last] if !old.is_known_to(first) && old.is_known_to(last) => finding.sentences.push(format!(
-                "{wrote}, and so replaced that value. Its first read had returned {}, but it sent the context of a later read",
-                answer_in_words(first)
-            )),
+            [first, .., last] if !old.is_known_to(first) && old.is_known_to(last) => {
+                finding.sentences.push(format!(
+                    "{wrote}, and so replaced that value. Its first read had returned {}, but it sent the \
+                 context of a later read",
+                    answer_in_words(first)
+                ))
+            }
             [.., last] if last.siblings.versions().len() > 1 => {
-                finding.sentences.push(format!("{wrote}, and so replaced all that it had read: {}", answer_in_words(last)));
+                finding.sentences.push(format!(
+                    "{wrote}, and so replaced all that it had read: {}",
+                    answer_in_words(last)
+                ));
                 finding.sentences.extend(self.concurrency(last, Some(old)));
             }
-            _ if new.first.value() != Some(&Value::Tombstone) && words_of(old).is_subset(&words_of(new)) => return None,
+            _ if new.first.value() != Some(&Value::Tombstone) && words_of(old).is_subset(&words_of(new)) => {
+                return None;
+            }
             _ => {
                 finding.sentences.push(format!("{wrote}, and so replaced that value"));
                 finding.is_ordinary = true;

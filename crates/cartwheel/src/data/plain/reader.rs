@@ -235,7 +235,8 @@ impl Record {
         {
             None => Ok(self),
             Some(Cell { name, .. }) => Err(anyhow!(
-                "unknown column `{name}`; ignore it with `--value-column value`, or store whole rows with `--key-column key`"
+                "unknown column `{name}`; ignore it with `--value-column value`, or store whole rows \
+                 with `--key-column key`"
             )),
         }
     }

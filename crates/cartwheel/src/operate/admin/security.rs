@@ -134,8 +134,8 @@ async fn enable(client: &Client) -> Result<ExitCode> {
 
 fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
     let mut lines = vec![
-        "security is on: as the change propagates, each node refuses plain HTTP, even from operators; use --node with an https \
-         address, and --ca"
+        "security is on: as the change propagates, each node refuses plain HTTP, even from \
+              operators; use --node with an https address, and --ca"
             .to_owned(),
     ];
     if !without_https.is_empty() {
@@ -152,9 +152,9 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
     }
     if report.admins.is_empty() || !without_https.is_empty() {
         lines.push(
-            "to regain access, set `enabled = false` in one node's `security` file (restart the node if its configuration \
-             had none); that node then accepts everybody, so run `security disable` there, or grant the missing permissions \
-             (docs/operate/users.md)"
+            "to regain access, set `enabled = false` in one node's `security` file (restart the \
+                    node if its configuration had none); that node then accepts everybody, so run \
+                    `security disable` there, or grant the missing permissions (docs/operate/users.md)"
                 .to_owned(),
         );
     }
@@ -172,8 +172,8 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode> {
             if report.enabled != report.enabled_here {
                 let cluster = if report.enabled { "on" } else { "off" };
                 print_progress(&format!(
-                    "this applies only to the queried node: the security file in its configuration has priority over the setting of the \
-                     cluster, which is {cluster}"
+                    "this applies only to the queried node: the security file in its configuration has \
+                     priority over the setting of the cluster, which is {cluster}"
                 ));
             }
         }
@@ -263,8 +263,9 @@ fn grants(report: &SecurityReport, name: &str) -> String {
         cumulative.row(&[cell(bucket_type), cell(bucket), permissions.into_iter().collect()]);
     }
     format!(
-        "Inherited permissions ({kind}/{name})\n\n{inherited_table}\n\nDedicated permissions ({kind}/{name})\n\n{own_table}\n\n\
-         Cumulative permissions ({kind}/{name})\n\n{cumulative}{notes}"
+        "Inherited permissions ({kind}/{name})\n\n{inherited_table}\n\n\
+             Dedicated permissions ({kind}/{name})\n\n{own_table}\n\n\
+             Cumulative permissions ({kind}/{name})\n\n{cumulative}{notes}"
     )
 }
 

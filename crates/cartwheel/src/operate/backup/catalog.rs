@@ -71,7 +71,8 @@ impl Catalog {
                     complete: false,
                 }),
                 Ok(None) if path.join("identity").exists() => print_progress(&format!(
-                    "cartwheel: skipping {}, which belongs to one node; omit DIR for the backups on the nodes",
+                    "cartwheel: skipping {}, which belongs to one node; omit DIR for the backups on \
+                     the nodes",
                     path.display()
                 )),
                 Ok(None) => {}

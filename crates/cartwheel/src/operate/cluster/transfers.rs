@@ -130,7 +130,8 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
             format!("{name} does not answer: start it, or `remove` it if it is dead{alternative}")
         } else if member.seen == "down" {
             format!(
-                "{name} is running but unreachable from other members: check the network between them{alternative}"
+                "{name} is running but unreachable from other members: check the network between \
+                 them{alternative}"
             )
         } else if !member.knows_ring {
             format!("{name} has not confirmed epoch {}", ring.epoch)

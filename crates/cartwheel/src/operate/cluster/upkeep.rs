@@ -26,8 +26,9 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
         ),
         0 => format!("{node} checked {} and found no damage", HumanBytes(now.scrub_bytes_read)),
         _ => format!(
-            "{node} found {} and kept what could be read; see its log for details. `cartwheel cluster transfers --watch` waits \
-             until it has fetched the rest. If this happens again, replace its disk",
+            "{node} found {} and kept what could be read; see its log for details. `cartwheel cluster \
+             transfers --watch` waits until it has fetched the rest. If this happens again, replace its \
+             disk",
             counted(damaged, "damaged file")
         ),
     })?;

@@ -44,7 +44,8 @@ pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls:
     // Otherwise another cluster's nodes would respond in place of those that cannot start.
     if let Some(address) = nodes.iter().flat_map(|node| [node.http, node.pb, node.peer]).find(is_in_use) {
         bail!(
-            "{address} is in use, perhaps by another `cartwheel dev`; stop that program, or choose other ports with --http-port"
+            "{address} is in use, perhaps by another `cartwheel dev`; stop that program, or choose \
+             other ports with --http-port"
         );
     }
     if with_tls {

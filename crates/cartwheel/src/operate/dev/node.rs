@@ -31,7 +31,8 @@ impl Node {
         let ports = port.and_then(|http| Some((http.checked_sub(PB_OFFSET)?, http, http.checked_add(1)?)));
         let (pb, http, peer) = ports.with_context(|| {
             format!(
-                "--http-port {http_port}: the port must be at least {} and leave room for node {} (steps of {PORT_STEP})",
+                "--http-port {http_port}: the port must be at least {} and leave room for node {} \
+                 (steps of {PORT_STEP})",
                 PB_OFFSET + 1,
                 index + 1
             )

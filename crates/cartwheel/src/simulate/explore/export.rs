@@ -60,8 +60,9 @@ fn playground() -> Result<Cow<'static, str>> {
             Err(error) => Err(anyhow!("{VARIABLE}={}: cannot read it: {error}", path.display())),
         },
         None if BUILT_IN.is_empty() => Err(anyhow!(
-            "--export: this build does not include the simulator as WebAssembly. Run `just playground` in the same checkout, \
-             and set {VARIABLE}=target/playground.html. Released binaries and `just dist` include it"
+            "--export: this build does not include the simulator as WebAssembly. Run `just \
+                playground` in the same checkout, and set {VARIABLE}=target/playground.html. Released \
+                binaries and `just dist` include it"
         )),
         None => Ok(BUILT_IN.into()),
     }

@@ -57,11 +57,18 @@ pub(super) fn head(
     });
     PageHead {
         title: format!("Flight of {names}"),
-        about: "Recorded by the nodes themselves, and re-executed where possible; client requests are shown as the nodes received and \
-         answered them."
+        about: "Recorded by the nodes themselves, and re-executed where possible; client requests are \
+                shown as the nodes received and answered them."
             .into(),
         facts,
-        verdict: if is_red { "red" } else if is_checked { "green" } else { "not checked" }.into(),
+        verdict: if is_red {
+            "red"
+        } else if is_checked {
+            "green"
+        } else {
+            "not checked"
+        }
+        .into(),
         summary: totals(all.iter()),
         findings: findings.map(|(title, lines)| (title.to_owned(), lines)).chain(history).collect(),
         counters: counters.collect(),
@@ -78,7 +85,8 @@ fn clocks(nodes: &[String], merged: &MergedTrace) -> Vec<String> {
         let us = offset / 1_000;
         let ns = offset % 1_000;
         format!(
-            "{name} is shown {us}.{ns:03} µs later than its clock says: it received messages before they were sent"
+            "{name} is shown {us}.{ns:03} µs later than its clock says: it received messages before \
+             they were sent"
         )
     };
     shifted.map(line).collect()

@@ -47,7 +47,8 @@ fn warn_of_several_builds(frame: &Frame) {
         && let Some(other) = builds.find(|build| *build != first)
     {
         print_progress(&format!(
-            "warning: the runs come from different builds, such as {first:?} and {other:?}, so they may not be comparable"
+            "warning: the runs come from different builds, such as {first:?} and {other:?}, so they \
+             may not be comparable"
         ));
     }
 }
@@ -225,8 +226,10 @@ mod tests {
             merged("run,r,seed,as_expected,availability,lost_writes\n0,1,7,true,0.5,\n1,2,7,false,1.0,12\n");
         for text in [
             ",run,r,seed,as_expected,availability,lost_writes\n0,0,1,7,True,0.5,\n1,1,2,7,False,1.0,12.0\n",
-            "\u{feff}sep=;\r\nrun;r;seed;as_expected;availability;lost_writes;\r\n0;1;7;TRUE;0,5;;\r\n1;2;7;FALSE;1;12;\r\n;;;;;;\r\n",
-            "index,run,r,seed,as_expected,availability,lost_writes\n0,0,1,7,TRUE,5E-01,NA\n1,1,2,7,FALSE,1,1.2E+01\n",
+            "\u{feff}sep=;\r\nrun;r;seed;as_expected;availability;lost_writes;\r\n0;1;7;TRUE;0,5;;\r\n\
+             1;2;7;FALSE;1;12;\r\n;;;;;;\r\n",
+            "index,run,r,seed,as_expected,availability,lost_writes\n0,0,1,7,TRUE,5E-01,NA\n\
+             1,1,2,7,FALSE,1,1.2E+01\n",
             "as_expected,availability,lost_writes,r,run,seed\nfalse,1.0,12,2,1,7\ntrue,0.5,,1,0,7\n",
         ] {
             assert_eq!(merged(text), clean, "{text}");

@@ -62,8 +62,8 @@ impl PlotArgs {
             let lines: usize = others.iter().product();
             if lines > COLOURS {
                 bail!(
-                    "--plot: the settings after the first --vary need {lines} lines; the limit is {COLOURS}; put the setting with the \
-                     most values first"
+                    "--plot: the settings after the first --vary need {lines} lines; the limit is \
+                       {COLOURS}; put the setting with the most values first"
                 );
             }
         }

@@ -9,10 +9,11 @@ use super::{FILE, RED, cartwheel, directory, paste, test_cases, text};
 
 /// With W = 1, a write that only n1 has is lost with its disk. Other seeds only miss an expected event.
 const LOSSY: &str = "name = 'lossy'\nabout = ''\nduration = '600ms'\nsettle = '30s'\n\
-    cluster = { nodes = 3, w = 1, partitions = 8 }\n\
-    workload.cart = { clients = 3, carts = 2, think.exponential.mean = '150ms' }\n\
-    fault = [{ partition = { at = '100ms', lasts = '300ms', side = [1] } }, { wipe_disk = { at = '400ms', lasts = '100ms', node = 1 } }]\n\
-    expect.happened.disk_wipes = 1\nexpect.happened.sibling_reads = 1";
+                     cluster = { nodes = 3, w = 1, partitions = 8 }\n\
+                     workload.cart = { clients = 3, carts = 2, think.exponential.mean = '150ms' }\n\
+                     fault = [{ partition = { at = '100ms', lasts = '300ms', side = [1] } }, \
+                     { wipe_disk = { at = '400ms', lasts = '100ms', node = 1 } }]\n\
+                     expect.happened.disk_wipes = 1\nexpect.happened.sibling_reads = 1";
 
 fn campaign(directory: &Path, args: &[&str]) -> Value {
     let output = cartwheel(directory, &[args, &["--json", "--why-seeds", "0"]].concat());

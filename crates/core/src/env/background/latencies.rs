@@ -175,15 +175,19 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn a_quantile_is_the_end_of_the_bucket_of_its_latency(all_us: alloc::vec::Vec<u32>, part: u8) -> bool {
-                let mut all_us: alloc::vec::Vec<u64> = all_us.iter().map(|us| u64::from(us >> (us % 32))).collect();
-                let mut latencies = Latencies::new(Duration::from_secs(1));
-    let part = u64::from(part % 101);
-                all_us.iter().for_each(|us| latencies.record(Instant(0), Duration::from_micros(*us)));
-                all_us.sort_unstable();
-                let rank = (all_us.len() as u64 * part).div_ceil(100).max(1) as usize;
-                let expected = all_us.get(rank - 1).map_or(0, |us| largest_latency(bucket(*us)));
-                latencies.quantile(part, 100) == Duration::from_micros(expected)
-            }
+        fn a_quantile_is_the_end_of_the_bucket_of_its_latency(
+            all_us: alloc::vec::Vec<u32>,
+            part: u8,
+        ) -> bool {
+            let mut all_us: alloc::vec::Vec<u64> =
+                all_us.iter().map(|us| u64::from(us >> (us % 32))).collect();
+            let mut latencies = Latencies::new(Duration::from_secs(1));
+            let part = u64::from(part % 101);
+            all_us.iter().for_each(|us| latencies.record(Instant(0), Duration::from_micros(*us)));
+            all_us.sort_unstable();
+            let rank = (all_us.len() as u64 * part).div_ceil(100).max(1) as usize;
+            let expected = all_us.get(rank - 1).map_or(0, |us| largest_latency(bucket(*us)));
+            latencies.quantile(part, 100) == Duration::from_micros(expected)
         }
+    }
 }

@@ -32,17 +32,30 @@ fn exactly(wall: WallTime) -> ClusterTime {
 }
 
 cartwheel_laws::laws! {
-    fn a_minority_of_wrong_or_silent_clocks_changes_nothing(own: i16, wrong: Vec<Option<i16>>, ms: u32) -> bool {
+    fn a_minority_of_wrong_or_silent_clocks_changes_nothing(
+        own: i16,
+        wrong: Vec<Option<i16>>,
+        ms: u32,
+    ) -> bool {
         time(own, &outvoted(wrong), now(ms.into(), own)) == exactly(wall(ms.into(), 0))
     }
 
-    fn most_members_have_reached_the_time_for_deletes(own: (i16, i16), peers: Vec<Option<i16>>, ms: u32) -> bool {
+    fn most_members_have_reached_the_time_for_deletes(
+        own: (i16, i16),
+        peers: Vec<Option<i16>>,
+        ms: u32,
+    ) -> bool {
         let limit = time(own.0, &peers, now(ms.into(), own.1)).for_deletes();
-        let reached = peers.iter().flatten().chain([&own.1]).filter(|error| wall(ms.into(), **error) >= limit);
+        let reached =
+            peers.iter().flatten().chain([&own.1]).filter(|error| wall(ms.into(), **error) >= limit);
         limit == WallTime(0) || 2 * reached.count() > peers.len() + 1
     }
 
-    fn a_write_never_gets_an_earlier_time_than_a_read(own: (i16, i16), peers: Vec<Option<i16>>, ms: u32) -> bool {
+    fn a_write_never_gets_an_earlier_time_than_a_read(
+        own: (i16, i16),
+        peers: Vec<Option<i16>>,
+        ms: u32,
+    ) -> bool {
         let time = time(own.0, &peers, now(ms.into(), own.1));
         time.for_deletes() <= time.for_reads && time.for_reads <= time.for_writes
     }
@@ -53,7 +66,8 @@ cartwheel_laws::laws! {
     }
 
     fn a_suspend_never_expires_values_early(own: i16, wrong: Vec<Option<i16>>, slept_ms: u32) -> bool {
-        let time = time(own, &outvoted(wrong), Now { monotonic: Instant(0), wall: wall(slept_ms.into(), own) });
+        let time =
+            time(own, &outvoted(wrong), Now { monotonic: Instant(0), wall: wall(slept_ms.into(), own) });
         let right = wall(slept_ms.into(), 0);
         time.for_reads <= right && time.for_writes == right && time.is_certain() == (slept_ms <= 1_000)
     }
@@ -62,13 +76,14 @@ cartwheel_laws::laws! {
         let mut peers = Vec::from([Some(peer)]);
         peers.resize(1 + usize::from(silent % 4), None);
         let for_reads = wall(0, own.min(peer));
-let for_writes = wall(0, own.max(peer));
-        time(own, &peers, now(0, own)) == ClusterTime { for_reads, for_writes, has_majority: peers.len() <= 2 }
+        let for_writes = wall(0, own.max(peer));
+        time(own, &peers, now(0, own))
+            == ClusterTime { for_reads, for_writes, has_majority: peers.len() <= 2 }
     }
 
     fn a_slow_reply_from_a_correct_clock_changes_nothing(there_ms: u16, back_ms: u16) -> bool {
         let mut clocks = Clocks::default();
-let arrival = now(u64::from(there_ms) + u64::from(back_ms), 0);
+        let arrival = now(u64::from(there_ms) + u64::from(back_ms), 0);
         clocks.add(ClockReading::new(NodeId(1), now(0, 0), wall(there_ms.into(), 0)), arrival.monotonic);
         clocks.time(arrival, [NodeId(1)].into_iter()) == exactly(arrival.wall)
     }

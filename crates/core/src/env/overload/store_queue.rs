@@ -129,13 +129,13 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn the_store_serves_what_it_can_and_no_request_waits_long(gap_ms: u8, step_ms: u8) -> bool {
-                let gap_ms = u64::from(gap_ms % 40) + 5;
-    let step_ms = u64::from(step_ms % 20) + 1;
-                let (served, longest) = offer(gap_ms, 1, step_ms);
-                served + 2 >= 30_000 / gap_ms.max(step_ms) && longest <= WAIT_MAX
-            }
+        fn the_store_serves_what_it_can_and_no_request_waits_long(gap_ms: u8, step_ms: u8) -> bool {
+            let gap_ms = u64::from(gap_ms % 40) + 5;
+            let step_ms = u64::from(step_ms % 20) + 1;
+            let (served, longest) = offer(gap_ms, 1, step_ms);
+            served + 2 >= 30_000 / gap_ms.max(step_ms) && longest <= WAIT_MAX
         }
+    }
 
     #[test]
     fn a_slow_sync_is_no_overload_if_each_batch_empties_the_queue() {

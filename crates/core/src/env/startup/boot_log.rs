@@ -136,8 +136,13 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn the_fork_is_found_however_often_each_side_has_started(shared: u8, of_original: u8, of_copy: u8) -> bool {
-            let [shared, of_original, of_copy] = [shared, of_original, of_copy].map(|count| u64::from(count % 60));
+        fn the_fork_is_found_however_often_each_side_has_started(
+            shared: u8,
+            of_original: u8,
+            of_copy: u8,
+        ) -> bool {
+            let [shared, of_original, of_copy] =
+                [shared, of_original, of_copy].map(|count| u64::from(count % 60));
             let at_copy = after_boots(&alone(), 0..=shared, 1);
             let copy = after_boots(&at_copy, shared + 1..=shared + of_copy, 2);
             let mut original = after_boots(&at_copy, shared + 1..=shared + of_original, 1);

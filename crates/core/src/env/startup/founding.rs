@@ -81,7 +81,8 @@ mod tests {
         }
 
         fn only_a_sole_founder_waits(wait_s: u8, quiet_s: u8) -> bool {
-            bootstraps(1, &[0], wait_s, quiet_s) == (quiet_s >= wait_s) && bootstraps(3, &[0, 1], wait_s, quiet_s)
+            bootstraps(1, &[0], wait_s, quiet_s) == (quiet_s >= wait_s)
+                && bootstraps(3, &[0, 1], wait_s, quiet_s)
         }
     }
 }

@@ -166,7 +166,12 @@ fn content_of(value: &FieldValue) -> String {
 }
 
 cartwheel_laws::laws! {
-    fn an_import_outlives_each_tombstone_of_an_absent_home(kind: u8, steps: Steps, later: Steps, undoes: bool) -> bool {
+    fn an_import_outlives_each_tombstone_of_an_absent_home(
+        kind: u8,
+        steps: Steps,
+        later: Steps,
+        undoes: bool,
+    ) -> bool {
         let mut history = History::new(kind);
         let file = history.play(steps);
         let mut state = history.play(later);
@@ -252,7 +257,7 @@ cartwheel_laws::laws! {
         let mut versions = history.play(steps).versions().to_vec();
         versions.iter_mut().for_each(|version| version.expiry = Expiry(WallTime(history.now)));
         let file = Siblings::from_versions(versions);
-let nothing = Siblings::default();
+        let nothing = Siblings::default();
         history.import(&file, &nothing, Homes::All, Deletes::Undo) == (Outcome::Expired, nothing)
     }
 }

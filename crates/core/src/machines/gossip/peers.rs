@@ -45,13 +45,17 @@ mod tests {
     use super::*;
 
     cartwheel_laws::laws! {
-            fn a_choice_has_distinct_peers_and_leaves_the_list_as_it_was(peers: u8, count: u8, draws: Vec<u64>) -> bool {
-                let nodes: Vec<NodeId> = (0..u64::from(peers % 8)).map(NodeId).collect();
-                let count = usize::from(count % 8);
-    let mut draws = draws.into_iter();
-                let mut peers = Peers { roster: None, nodes: nodes.clone() };
-                let chosen = BTreeSet::from_iter(peers.choose(count, || draws.next().unwrap_or(0)));
-                chosen.len() == count.min(nodes.len()) && peers.nodes == nodes
-            }
+        fn a_choice_has_distinct_peers_and_leaves_the_list_as_it_was(
+            peers: u8,
+            count: u8,
+            draws: Vec<u64>,
+        ) -> bool {
+            let nodes: Vec<NodeId> = (0..u64::from(peers % 8)).map(NodeId).collect();
+            let count = usize::from(count % 8);
+            let mut draws = draws.into_iter();
+            let mut peers = Peers { roster: None, nodes: nodes.clone() };
+            let chosen = BTreeSet::from_iter(peers.choose(count, || draws.next().unwrap_or(0)));
+            chosen.len() == count.min(nodes.len()) && peers.nodes == nodes
         }
+    }
 }

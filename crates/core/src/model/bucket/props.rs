@@ -524,12 +524,14 @@ impl fmt::Display for PropsError {
             Self::Datatype(asked) => {
                 write!(f, "datatype: {} not supported for bucket datatype property", asked.name())
             }
-            Self::Precision(asked) => write!(
-                f,
-                "hll_precision: {asked} not supported for Hyperloglog precision property for bucket type. Precision must be \
-                 an integer between 4 and 16, inclusive (3 < p < 17) and precision can be reduced but never increased after \
-                 initial setting"
-            ),
+            Self::Precision(asked) => {
+                write!(
+                    f,
+                    "hll_precision: {asked} not supported for Hyperloglog precision property for \
+                    bucket type. Precision must be an integer between 4 and 16, inclusive (3 < p < 17) \
+                    and precision can be reduced but never increased after initial setting"
+                )
+            }
             Self::Unfit { name, why } => write!(f, "{name}: {why}"),
             Self::Others { what, got, limit } => {
                 write!(f, "custom properties: {got} {what}, the limit is {limit}")

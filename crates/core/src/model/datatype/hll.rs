@@ -113,20 +113,24 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn reducing_the_precision_gives_the_same_result_as_starting_with_it(elements: Vec<u32>, from: u8, to: u8) -> bool {
-                let from = PRECISION_MIN + from % 13;
-                let to = (PRECISION_MIN + to % 13).min(from);
-                of(from, &elements).reduced(to) == of(to, &elements)
-            }
-
-            fn order_and_repetition_do_not_matter(one: Vec<u32>, other: Vec<u32>, p: u8, q: u8) -> bool {
-                let p = PRECISION_MIN + p % 13;
-    let q = PRECISION_MIN + q % 13;
-                let merged = of(p, &one).merge(&of(q, &other));
-                let together: Vec<u32> = other.iter().chain(&one).chain(&one).copied().collect();
-                merged == of(p.min(q), &together)
-            }
+        fn reducing_the_precision_gives_the_same_result_as_starting_with_it(
+            elements: Vec<u32>,
+            from: u8,
+            to: u8,
+        ) -> bool {
+            let from = PRECISION_MIN + from % 13;
+            let to = (PRECISION_MIN + to % 13).min(from);
+            of(from, &elements).reduced(to) == of(to, &elements)
         }
+
+        fn order_and_repetition_do_not_matter(one: Vec<u32>, other: Vec<u32>, p: u8, q: u8) -> bool {
+            let p = PRECISION_MIN + p % 13;
+            let q = PRECISION_MIN + q % 13;
+            let merged = of(p, &one).merge(&of(q, &other));
+            let together: Vec<u32> = other.iter().chain(&one).chain(&one).copied().collect();
+            merged == of(p.min(q), &together)
+        }
+    }
 
     #[test]
     fn registers_that_no_elements_can_produce_are_refused() {

@@ -199,7 +199,8 @@ cartwheel_laws::laws! {
         let before = world.converge(kind);
         let is_accepted = world.change(0, op(kind, 6), None).is_some();
         let after = world.value(0, kind);
-        let values = world.records[0].siblings.versions().iter().filter(|version| version.value != Value::Tombstone);
+        let values =
+            world.records[0].siblings.versions().iter().filter(|version| version.value != Value::Tombstone);
         !is_accepted || (values.count() == 1 && after.clock().covers(before.clock()))
     }
 
@@ -216,7 +217,12 @@ cartwheel_laws::laws! {
             let request = n % REQUESTS;
             let amount = i64::from(request) * 7 - 50;
             let mutation = Mutation { op: Op::Counter(amount), context: None };
-            world.coordinate(store, RequestId(request.into()), WriteContent::Changed(Arc::new(mutation)), Context::EMPTY);
+            world.coordinate(
+                store,
+                RequestId(request.into()),
+                WriteContent::Changed(Arc::new(mutation)),
+                Context::EMPTY,
+            );
             counted.insert(request, i128::from(amount));
         }
         let State::Counter(counter) = world.converge(Kind::Counter).state().clone() else { return false };
@@ -246,7 +252,8 @@ cartwheel_laws::laws! {
                 }
                 _ => {
                     let context = if action & 4 == 0 { None } else { world.context(n) };
-                    let seen = context.clone().unwrap_or(Context(world.value(store, Kind::Set).clock().clone())).0;
+                    let seen =
+                        context.clone().unwrap_or(Context(world.value(store, Kind::Set).clock().clone())).0;
                     let op = Op::Set(SetOp { adds: vec![], removes: vec![element(action / 8)] });
                     if world.change(store, op, context).is_some() {
                         removes.push((element(action / 8), seen));
@@ -257,7 +264,8 @@ cartwheel_laws::laws! {
         let survives = |(element, dot): &&(Bytes, Dot)| {
             !removes.iter().any(|(removed, seen)| removed == element && seen.contains(*dot))
         };
-        let expected: BTreeSet<Bytes> = adds.iter().filter(survives).map(|(element, _)| element.clone()).collect();
+        let expected: BTreeSet<Bytes> =
+            adds.iter().filter(survives).map(|(element, _)| element.clone()).collect();
         let State::Set(set) = world.converge(Kind::Set).state().clone() else { return TestResult::failed() };
         TestResult::from_bool(set.elements().cloned().collect::<BTreeSet<_>>() == expected)
     }
@@ -321,7 +329,7 @@ cartwheel_laws::laws! {
                 1 => {
                     let value = if n % 2 == 0 { Value::Tombstone } else { Value::Data(element(n)) };
                     let request = RequestId(world.minted.into());
-let context = world.context(n / 2);
+                    let context = world.context(n / 2);
                     let seen = context.unwrap_or_default();
                     world.coordinate(store, request, value.into(), seen.clone());
                     replaced.push(seen.0);
@@ -334,7 +342,8 @@ let context = world.context(n / 2);
             }
         }
         let stays = |(_, dot): &&(Bytes, Dot)| !replaced.iter().any(|seen| seen.contains(*dot));
-        let expected: BTreeSet<Bytes> = adds.iter().filter(stays).map(|(element, _)| element.clone()).collect();
+        let expected: BTreeSet<Bytes> =
+            adds.iter().filter(stays).map(|(element, _)| element.clone()).collect();
         let State::Set(set) = world.converge(Kind::Set).state().clone() else { return TestResult::failed() };
         TestResult::from_bool(set.elements().cloned().collect::<BTreeSet<_>>() == expected)
     }
@@ -350,7 +359,7 @@ let context = world.context(n / 2);
                 0 => world.send(usize::from(n) % STORES, store),
                 1 => {
                     let minted = world.minted;
-let value = Value::Data(element(n));
+                    let value = Value::Data(element(n));
                     world.coordinate(store, RequestId(minted.into()), value.into(), Context::EMPTY);
                     plain.insert(minted);
                 }

@@ -220,7 +220,8 @@ impl fmt::Display for Refusal {
             }
             Self::TooLarge { bytes, max } => write!(
                 f,
-                "the value would take {bytes} bytes, and data_type_bytes_max is {max}; remove elements, or use several keys"
+                "the value would take {bytes} bytes, and data_type_bytes_max is {max}; remove \
+                 elements, or use several keys"
             ),
         }
     }

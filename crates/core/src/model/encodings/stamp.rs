@@ -101,7 +101,13 @@ mod tests {
     use super::*;
 
     cartwheel_laws::laws! {
-        fn a_stamp_survives_its_released_forms(state: u64, fence: u64, since: Option<u32>, due: u64, valid_from: u64) -> bool {
+        fn a_stamp_survives_its_released_forms(
+            state: u64,
+            fence: u64,
+            since: Option<u32>,
+            due: u64,
+            valid_from: u64,
+        ) -> bool {
             let since = since.map(|since| WallTime(since.into()));
             let stamp = Stamp { state, fence, since, due: (due > 0).then_some(WallTime(due)) };
             split_dot_and_stamp(join_dot_and_stamp(None, Some(stamp))) == (None, Some(stamp))

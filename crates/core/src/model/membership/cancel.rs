@@ -110,34 +110,35 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn gets_ask_the_new_homes_only_after_they_have_fetched(n: u8, joins: u8) -> bool {
-                let n = n % 4 + 1;
-    let joins = joins % 4 + 1;
-                let mut cluster = growing(n, joins);
-                let copying = (cluster.homes_per_get(), cluster.homes_per_key(), cluster.transfers().0);
-                take_step(&mut cluster);
-                let switching = (cluster.homes_per_get(), cluster.ring.phase());
-                take_step(&mut cluster);
-                copying == (n, n + joins, 8 * usize::from(joins))
-                    && switching == (n + joins, Some(Phase::Switching))
-                    && (cluster.homes_per_get(), cluster.ring.phase()) == (n + joins, None)
-            }
-
-            fn a_cancel_wins_against_the_next_step_and_ends_with_the_old_homes(n: u8, joins: u8) -> bool {
-                let n = n % 4 + 1;
-    let joins = joins % 4 + 1;
-                let mut cancelled = growing(n, joins);
-                let old = cancelled.ring.homes().to_vec();
-    let mut advanced = cancelled.clone();
-                take_step(&mut advanced);
-                cancelled.cancel(&[]).unwrap();
-                advanced.merge(&cancelled);
-                let meanwhile = (advanced.homes_per_get(), advanced.homes_per_key());
-                take_step(&mut advanced);
-                meanwhile == (n, n + joins)
-                    && (advanced.ring.homes(), advanced.ring.phase(), advanced.homes_per_key()) == (&old[..], None, n)
-            }
+        fn gets_ask_the_new_homes_only_after_they_have_fetched(n: u8, joins: u8) -> bool {
+            let n = n % 4 + 1;
+            let joins = joins % 4 + 1;
+            let mut cluster = growing(n, joins);
+            let copying = (cluster.homes_per_get(), cluster.homes_per_key(), cluster.transfers().0);
+            take_step(&mut cluster);
+            let switching = (cluster.homes_per_get(), cluster.ring.phase());
+            take_step(&mut cluster);
+            copying == (n, n + joins, 8 * usize::from(joins))
+                && switching == (n + joins, Some(Phase::Switching))
+                && (cluster.homes_per_get(), cluster.ring.phase()) == (n + joins, None)
         }
+
+        fn a_cancel_wins_against_the_next_step_and_ends_with_the_old_homes(n: u8, joins: u8) -> bool {
+            let n = n % 4 + 1;
+            let joins = joins % 4 + 1;
+            let mut cancelled = growing(n, joins);
+            let old = cancelled.ring.homes().to_vec();
+            let mut advanced = cancelled.clone();
+            take_step(&mut advanced);
+            cancelled.cancel(&[]).unwrap();
+            advanced.merge(&cancelled);
+            let meanwhile = (advanced.homes_per_get(), advanced.homes_per_key());
+            take_step(&mut advanced);
+            meanwhile == (n, n + joins)
+                && (advanced.ring.homes(), advanced.ring.phase(), advanced.homes_per_key())
+                    == (&old[..], None, n)
+        }
+    }
 
     #[test]
     fn a_change_is_not_cancelled_after_the_copying_or_without_an_old_home() {

@@ -194,7 +194,9 @@ cartwheel_laws::laws! {
     fn merging_a_known_state_changes_nothing(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         let both = merged(&world.0[0], &world.0[1]);
-        merged(&both, &world.0[0]) == both && merged(&both, &world.0[1]) == both && merged(&both, &both) == both
+        merged(&both, &world.0[0]) == both
+            && merged(&both, &world.0[1]) == both
+            && merged(&both, &both) == both
     }
 
     /// Operators commit changes on any side of a partition. Gossip must then lead all nodes to the same ring,
@@ -204,9 +206,10 @@ cartwheel_laws::laws! {
         let mut world = World::run(&steps);
         let has_ended = world.gossip();
         let first = &world.0[0];
-        let owned_by_members = first.claimants().next().is_none() || first.ring.owners().iter().all(|owner| {
-            matches!(first.status(*owner), Some(MemberStatus::Member | MemberStatus::Leaving))
-        });
+        let owned_by_members = first.claimants().next().is_none()
+            || first.ring.owners().iter().all(|owner| {
+                matches!(first.status(*owner), Some(MemberStatus::Member | MemberStatus::Leaving))
+            });
         let is_any_left_out = first.claimants().count() >= usize::from(N)
             && !first.claimants().eq(first.ring.members().iter().copied());
         has_ended
@@ -249,9 +252,13 @@ cartwheel_laws::laws! {
         let mut world = World::of_earlier_release();
         let can_be_read = steps.iter().all(|step| {
             world.step(step);
-            let can_read = |at: u8| world.0[usize::from(at)].members[&node_id(at)].contact.value.capabilities().reads_homes;
-            let is_member = |cluster: &Cluster, at| cluster.status(node_id(at)).is_some_and(MemberStatus::is_active);
-            let readers = |cluster: &Cluster| (0..NODES as u8).all(|at| can_read(at) || !is_member(cluster, at));
+            let can_read = |at: u8| {
+                world.0[usize::from(at)].members[&node_id(at)].contact.value.capabilities().reads_homes
+            };
+            let is_member =
+                |cluster: &Cluster, at| cluster.status(node_id(at)).is_some_and(MemberStatus::is_active);
+            let readers =
+                |cluster: &Cluster| (0..NODES as u8).all(|at| can_read(at) || !is_member(cluster, at));
             world.0.iter().all(|cluster| cluster.ring.lists_only_owners() || readers(cluster))
         });
         (0..NODES as u8).for_each(|at| world.step(&Step::Upgrade { at }));
@@ -266,7 +273,11 @@ cartwheel_laws::laws! {
 
     /// Whatever has happened before, a cancellation restores the old homes, and a join leads to the homes
     /// that its plan shows.
-    fn a_leave_can_be_cancelled_or_given_another_node(steps: Vec<Step>, leaver: u8, is_cancelled: bool) -> bool {
+    fn a_leave_can_be_cancelled_or_given_another_node(
+        steps: Vec<Step>,
+        leaver: u8,
+        is_cancelled: bool,
+    ) -> bool {
         let mut world = World::run(&steps);
         world.gossip();
         let old = world.0[0].ring.clone();

@@ -274,47 +274,49 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn the_cached_sum_and_roster_match_the_entries(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
-                let both = merge(&members(&a), &members(&b));
-                let active = both.iter().filter(|(_, member)| member.status.is_active()).map(|(node, _)| node);
-                both.digest_sum == rebuild(&both).digest_sum && both == rebuild(&both)
-                    && both.roster == rebuild(&both).roster && active.eq(&both.roster.active)
-            }
-
-            fn merging_tables_merges_each_entry(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
-                let a = members(&a);
-    let b = members(&b);
-                let both = merge(&a, &b);
-                let each = |node: &NodeId| {
-                    let mut member = a.get(node).or(b.get(node)).cloned().unwrap_or_default();
-                    if let Some(other) = b.get(node) {
-                        member.merge(other);
-                    }
-                    member
-                };
-                let expected: Members = a.keys().chain(b.keys()).map(|node| (*node, each(node))).collect();
-                both == expected
-            }
-
-            fn an_entry_covers_another_if_merging_changes_nothing(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
-                let a = members(&a);
-    let b = members(&b);
-                let is_changed_by = |member: &Member, other: &Member| {
-                    let mut merged = member.clone();
-                    merged.merge(other);
-                    merged != *member
-                };
-                let of_both: Vec<(&Member, &Member)> =
-                    a.iter().filter_map(|(node, member)| Some((member, b.get(node)?))).collect();
-                of_both.iter().all(|(member, other)| member.covers(other) != is_changed_by(member, other))
-            }
-
-            fn changed_since_returns_exactly_the_changed_members(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
-                let before = members(&a);
-                let now = merge(&before, &members(&b));
-                let changed: Vec<NodeId> = now.changed_since(&before).map(|(node, ..)| node).collect();
-                let differ = now.keys().filter(|node| now.get(node) != before.get(node));
-                changed == differ.copied().collect::<Vec<_>>()
-            }
+        fn the_cached_sum_and_roster_match_the_entries(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+            let both = merge(&members(&a), &members(&b));
+            let active = both.iter().filter(|(_, member)| member.status.is_active()).map(|(node, _)| node);
+            both.digest_sum == rebuild(&both).digest_sum
+                && both == rebuild(&both)
+                && both.roster == rebuild(&both).roster
+                && active.eq(&both.roster.active)
         }
+
+        fn merging_tables_merges_each_entry(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+            let a = members(&a);
+            let b = members(&b);
+            let both = merge(&a, &b);
+            let each = |node: &NodeId| {
+                let mut member = a.get(node).or(b.get(node)).cloned().unwrap_or_default();
+                if let Some(other) = b.get(node) {
+                    member.merge(other);
+                }
+                member
+            };
+            let expected: Members = a.keys().chain(b.keys()).map(|node| (*node, each(node))).collect();
+            both == expected
+        }
+
+        fn an_entry_covers_another_if_merging_changes_nothing(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+            let a = members(&a);
+            let b = members(&b);
+            let is_changed_by = |member: &Member, other: &Member| {
+                let mut merged = member.clone();
+                merged.merge(other);
+                merged != *member
+            };
+            let of_both: Vec<(&Member, &Member)> =
+                a.iter().filter_map(|(node, member)| Some((member, b.get(node)?))).collect();
+            of_both.iter().all(|(member, other)| member.covers(other) != is_changed_by(member, other))
+        }
+
+        fn changed_since_returns_exactly_the_changed_members(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+            let before = members(&a);
+            let now = merge(&before, &members(&b));
+            let changed: Vec<NodeId> = now.changed_since(&before).map(|(node, ..)| node).collect();
+            let differ = now.keys().filter(|node| now.get(node) != before.get(node));
+            changed == differ.copied().collect::<Vec<_>>()
+        }
+    }
 }

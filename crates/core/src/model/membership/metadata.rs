@@ -108,7 +108,8 @@ impl fmt::Display for MetadataError {
             Self::TooLong { bytes, limit } => {
                 write!(
                     f,
-                    "users, groups, sources and grants would take {bytes} bytes in total, the limit is {limit}"
+                    "users, groups, sources and grants would take {bytes} bytes in total, the limit is \
+                     {limit}"
                 )
             }
         }

@@ -339,12 +339,12 @@ impl Plan {
 
 impl PlanError {
     /// The text of [`PlanError::Departs`] after the name of the node.
-    pub const DEPARTS: &'static str = "is gone, or is leaving while a member runs an earlier release, and that cannot be undone; \
-        start the nodes that the change is waiting for, remove them, or join another node if space is short";
+    pub const DEPARTS: &'static str = "is gone, or is leaving while a member runs an earlier release, and that cannot be undone; start \
+         the nodes that the change is waiting for, remove them, or join another node if space is short";
 
     /// The text of [`PlanError::OldRelease`] after the name of the node.
-    pub const OLD_RELEASE: &'static str = "runs an earlier release, which cannot read this release's ring; upgrade it \
-        first; until then you can only remove or replace dead members";
+    pub const OLD_RELEASE: &'static str = "runs an earlier release, which cannot read this release's ring; upgrade it first; until then \
+         you can only remove or replace dead members";
 }
 
 impl fmt::Display for PlanError {
@@ -360,7 +360,8 @@ impl fmt::Display for PlanError {
             Self::Moving => {
                 write!(
                     f,
-                    "an ownership change is in progress; until it finishes you can only remove or replace dead members or, while it is copying data, cancel it or add a node"
+                    "an ownership change is in progress; until it finishes you can only remove or \
+                     replace dead members or, while it is copying data, cancel it or add a node"
                 )
             }
             Self::OldRelease(node) => write!(f, "{node} {}", Self::OLD_RELEASE),

@@ -108,26 +108,26 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn a_commit_awaits_nobody_exactly_if_it_can_end(silent: u8) -> bool {
-                let risks = staged().risks_of_commit(&staged().plan().unwrap(), &nodes(silent));
-                risks.awaited.is_empty() == ends_without(copying(), &nodes(silent))
-            }
-
-            fn a_cancel_awaits_no_newcomer_exactly_if_it_can_end(silent: u8, dead: u8) -> bool {
-                let mut cluster = copying();
-    let silent = nodes(silent & 0b1110);
-    let dead = nodes(dead & 0b110);
-                let risks = cluster.risks_of_cancel(&dead, &silent);
-                cluster.cancel(&dead).unwrap();
-                risks.awaited.is_empty() == ends_without(cluster, &silent)
-            }
-
-            fn a_removal_awaits_nobody_and_risks_only_the_copies_of_old_homes(dead: u64, silent: u8) -> bool {
-                let mut cluster = copying();
-    let dead = NodeId(dead % 3);
-                cluster.stage(FOUNDER, dead, Change::Remove).unwrap();
-                let risks = cluster.risks_of_commit(&cluster.plan().unwrap(), &nodes(silent));
-                risks.awaited.is_empty() && risks.last_copies == if dead == FOUNDER { 8 } else { 0 }
-            }
+        fn a_commit_awaits_nobody_exactly_if_it_can_end(silent: u8) -> bool {
+            let risks = staged().risks_of_commit(&staged().plan().unwrap(), &nodes(silent));
+            risks.awaited.is_empty() == ends_without(copying(), &nodes(silent))
         }
+
+        fn a_cancel_awaits_no_newcomer_exactly_if_it_can_end(silent: u8, dead: u8) -> bool {
+            let mut cluster = copying();
+            let silent = nodes(silent & 0b1110);
+            let dead = nodes(dead & 0b110);
+            let risks = cluster.risks_of_cancel(&dead, &silent);
+            cluster.cancel(&dead).unwrap();
+            risks.awaited.is_empty() == ends_without(cluster, &silent)
+        }
+
+        fn a_removal_awaits_nobody_and_risks_only_the_copies_of_old_homes(dead: u64, silent: u8) -> bool {
+            let mut cluster = copying();
+            let dead = NodeId(dead % 3);
+            cluster.stage(FOUNDER, dead, Change::Remove).unwrap();
+            let risks = cluster.risks_of_commit(&cluster.plan().unwrap(), &nodes(silent));
+            risks.awaited.is_empty() && risks.last_copies == if dead == FOUNDER { 8 } else { 0 }
+        }
+    }
 }

@@ -71,27 +71,27 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn merging_is_a_semilattice(a: (u8, u8, u8), b: (u8, u8, u8), c: (u8, u8, u8)) -> bool {
-                let merged = |a: &Register<u8>, b: &Register<u8>| {
-                    let mut merged = a.clone();
-                    merged.merge(b);
-                    merged
-                };
-                let a = register(a);
-    let b = register(b);
-    let c = register(c);
-                merged(&a, &b) == merged(&b, &a)
-                    && merged(&merged(&a, &b), &c) == merged(&a, &merged(&b, &c))
-                    && merged(&a, &a) == a
-            }
-
-            fn a_write_replaces_everything_that_its_writer_knew(a: (u8, u8, u8), by: u8, value: u8) -> bool {
-                let before = register(a);
-                let mut after = before.clone();
-                after.set(NodeId(by.into()), value);
-                let mut merged = before;
-                merged.merge(&after);
-                merged == after
-            }
+        fn merging_is_a_semilattice(a: (u8, u8, u8), b: (u8, u8, u8), c: (u8, u8, u8)) -> bool {
+            let merged = |a: &Register<u8>, b: &Register<u8>| {
+                let mut merged = a.clone();
+                merged.merge(b);
+                merged
+            };
+            let a = register(a);
+            let b = register(b);
+            let c = register(c);
+            merged(&a, &b) == merged(&b, &a)
+                && merged(&merged(&a, &b), &c) == merged(&a, &merged(&b, &c))
+                && merged(&a, &a) == a
         }
+
+        fn a_write_replaces_everything_that_its_writer_knew(a: (u8, u8, u8), by: u8, value: u8) -> bool {
+            let before = register(a);
+            let mut after = before.clone();
+            after.set(NodeId(by.into()), value);
+            let mut merged = before;
+            merged.merge(&after);
+            merged == after
+        }
+    }
 }

@@ -104,29 +104,30 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn while_a_member_lacks_data_only_that_one_may_stop(lacking: u8, holder: u8, reason: u8) -> bool {
-                let mut check = healthy();
-    let good = MemberCondition::default();
-                let (member, condition) = match reason % 4 {
-                    0 => (lacking, Err(String::new())),
-                    1 => (lacking, Ok(MemberCondition { held_back: Some(String::new()), ..good })),
-                    2 => (lacking, Ok(MemberCondition { is_fetching: true, ..good })),
-                    _ => (holder, Ok(MemberCondition { hints: [(name(lacking).into(), 1)].into(), ..good })),
-                };
-                check.members.insert(name(member).into(), condition);
-                may_stop(&healthy()) == NAMES && may_stop(&check) == [name(lacking)]
-            }
-
-            fn while_data_moves_no_member_may_stop(holder: u8, is_ring_changing: bool) -> bool {
-                let mut check = StopCheck { is_ring_changing, ..healthy() };
-                let condition = MemberCondition { has_open_handoff: !is_ring_changing, ..MemberCondition::default() };
-                check.members.insert(name(holder).into(), Ok(condition));
-                may_stop(&check).is_empty() && check.obstacles("no member").is_empty()
-            }
-
-            fn enough_homes_keep_their_majority_without_one(homes: u8) -> bool {
-                let homes_min = homes % 6 + 1;
-                StopCheck { homes_min, ..healthy() }.has_too_few_homes("n1") == (2 * (homes_min - 1) <= homes_min)
-            }
+        fn while_a_member_lacks_data_only_that_one_may_stop(lacking: u8, holder: u8, reason: u8) -> bool {
+            let mut check = healthy();
+            let good = MemberCondition::default();
+            let (member, condition) = match reason % 4 {
+                0 => (lacking, Err(String::new())),
+                1 => (lacking, Ok(MemberCondition { held_back: Some(String::new()), ..good })),
+                2 => (lacking, Ok(MemberCondition { is_fetching: true, ..good })),
+                _ => (holder, Ok(MemberCondition { hints: [(name(lacking).into(), 1)].into(), ..good })),
+            };
+            check.members.insert(name(member).into(), condition);
+            may_stop(&healthy()) == NAMES && may_stop(&check) == [name(lacking)]
         }
+
+        fn while_data_moves_no_member_may_stop(holder: u8, is_ring_changing: bool) -> bool {
+            let mut check = StopCheck { is_ring_changing, ..healthy() };
+            let condition =
+                MemberCondition { has_open_handoff: !is_ring_changing, ..MemberCondition::default() };
+            check.members.insert(name(holder).into(), Ok(condition));
+            may_stop(&check).is_empty() && check.obstacles("no member").is_empty()
+        }
+
+        fn enough_homes_keep_their_majority_without_one(homes: u8) -> bool {
+            let homes_min = homes % 6 + 1;
+            StopCheck { homes_min, ..healthy() }.has_too_few_homes("n1") == (2 * (homes_min - 1) <= homes_min)
+        }
+    }
 }

@@ -202,14 +202,18 @@ impl fmt::Display for NotReadyReason {
             Self::Starting => f.write_str("it is starting"),
             Self::Occupied { peer } => write!(
                 f,
-                "it is turned away by {peer}, which has accepted another process under the same name; stop one of the two"
+                "it is turned away by {peer}, which has accepted another process under the same name; \
+                 stop one of the two"
             ),
-            Self::OldCopy { awaited } => write!(
-                f,
-                "it is on a disk with less data than its peers remember; it quarantines that data and fetches everything again once \
-                 {awaited} more members are up and have all their data, or keeps it if it is newer than all reaped tombstones, \
-                 or if other members turn out to lack data too"
-            ),
+            Self::OldCopy { awaited } => {
+                write!(
+                    f,
+                    "it is on a disk with less data than its peers remember; it quarantines that \
+                    data and fetches everything again once {awaited} more members are up and have all \
+                    their data, or keeps it if it is newer than all reaped tombstones, or if other \
+                    members turn out to lack data too"
+                )
+            }
         }
     }
 }

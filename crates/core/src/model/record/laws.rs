@@ -240,7 +240,7 @@ cartwheel_laws::laws! {
     fn a_merge_loses_only_superseded_writes(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         let a = world.state(0);
-let b = world.state(1);
+        let b = world.state(1);
         let known = world.known_writes(&merge(&a, &b));
         world.known_writes(&a).union(&world.known_writes(&b)).all(|request| known.contains(request))
     }
@@ -269,7 +269,7 @@ let b = world.state(1);
     fn merge_is_idempotent(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         let a = world.state(0);
-let b = world.state(1);
+        let b = world.state(1);
         merge(&a, &a) == a && merge(&merge(&a, &b), &b) == merge(&a, &b)
     }
 
@@ -283,7 +283,7 @@ let b = world.state(1);
     fn equal_states_have_equal_digests_and_only_those(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         let a = world.state(0);
-let b = world.state(1);
+        let b = world.state(1);
         (a == b) == (a.digest() == b.digest())
     }
 
@@ -301,19 +301,29 @@ let b = world.state(1);
     fn a_write_to_a_bucket_with_one_value_replaces_exactly_the_stored_versions(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         let here = world.state(0);
-let elsewhere = world.state(1);
+        let elsewhere = world.state(1);
         let mint = Actor { node: NodeId(9), store: StoreId(9), boot: 1, sequence: 1 };
         let write = Write {
             request: RequestId(u128::MAX),
             context: Context::EMPTY,
             value: Value::Tombstone.into(),
-            written_at: WallTime(0), expiry: Expiry::NEVER };
+            written_at: WallTime(0),
+            expiry: Expiry::NEVER,
+        };
         let made = None;
-let owed = None;
-let policy = Policy::OneValue;
-let flaw = None;
-        let update =
-            Update::Coordinate { write: Arc::new(write), made, mint, continuous_since: 1, past_entries_max: 1_000, owed, policy, flaw };
+        let owed = None;
+        let policy = Policy::OneValue;
+        let flaw = None;
+        let update = Update::Coordinate {
+            write: Arc::new(write),
+            made,
+            mint,
+            continuous_since: 1,
+            past_entries_max: 1_000,
+            owed,
+            policy,
+            flaw,
+        };
         let before = Record { siblings: here.clone(), ..Record::default() };
         let (_, change) = update.apply(Some(&before)).expect("the update is valid");
         let merged = merge(&change.siblings, &elsewhere);
@@ -334,20 +344,25 @@ let flaw = None;
         let world = World::run(&steps);
         let [a, b, c] = [0, 1, 2].map(|at| world.state(at));
         let lww = |x: &Siblings, y: &Siblings| x.merge(y, Policy::LastWriteWins);
-        let one = |x: &Siblings| lww(x, &Siblings::from_versions(x.versions().iter().take(1).cloned().collect()));
+        let one =
+            |x: &Siblings| lww(x, &Siblings::from_versions(x.versions().iter().take(1).cloned().collect()));
         let a = one(&a);
-let b = one(&b);
-let c = one(&c);
+        let b = one(&b);
+        let c = one(&c);
         let left = lww(&lww(&a, &b), &c);
-let right = lww(&a, &lww(&b, &c));
+        let right = lww(&a, &lww(&b, &c));
         let known = [&a, &b, &c].map(|state| state.context().0);
-        let is_outdated = |version: &Version| known.iter().any(|known| known.counter(version.dot.actor) > version.dot.counter);
-        let winner = |state: &Siblings| state.versions().first().map(|version| (version.dot, version.value.clone()));
-        let is_associative = if [lww(&a, &b), lww(&b, &c)].iter().flat_map(Siblings::versions).any(is_outdated) {
-winner(&left) == winner(&right) && lww(&left, &right) == lww(&right, &left)
-} else {
-left == right
-};
+        let is_outdated = |version: &Version| {
+            known.iter().any(|known| known.counter(version.dot.actor) > version.dot.counter)
+        };
+        let winner =
+            |state: &Siblings| state.versions().first().map(|version| (version.dot, version.value.clone()));
+        let is_associative =
+            if [lww(&a, &b), lww(&b, &c)].iter().flat_map(Siblings::versions).any(is_outdated) {
+                winner(&left) == winner(&right) && lww(&left, &right) == lww(&right, &left)
+            } else {
+                left == right
+            };
         lww(&a, &b) == lww(&b, &a) && is_associative && lww(&a, &a) == a
     }
 }

@@ -83,7 +83,9 @@ impl Store {
 cartwheel_laws::laws! {
     /// Runs two coordinators. Each gets writes without a context, writes with an old context, and states from
     /// the other.
-    fn only_merges_exceed_the_limit_and_a_write_can_always_replace_all_siblings(steps: Vec<(bool, u8, u8)>) -> bool {
+    fn only_merges_exceed_the_limit_and_a_write_can_always_replace_all_siblings(
+        steps: Vec<(bool, u8, u8)>,
+    ) -> bool {
         let mut stores = [Store { node: 1, ..Store::default() }, Store { node: 2, ..Store::default() }];
         for (is_first, action, bytes) in steps {
             let other = stores[usize::from(is_first)].record.siblings.clone();
@@ -99,7 +101,9 @@ cartwheel_laws::laws! {
         stores[0].merge(&two);
         let all = one.merge(&two, Policy::KeepSiblings);
         let is_complete = stores[0].record.siblings == all;
-        is_complete && stores[0].put(all.context(), u8::MAX) && stores[0].record.siblings.versions().len() == 1
+        is_complete
+            && stores[0].put(all.context(), u8::MAX)
+            && stores[0].record.siblings.versions().len() == 1
     }
 }
 

@@ -77,18 +77,18 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            fn moves_lead_from_before_to_after(table: Vec<(u8, u8)>) -> bool {
-                let (before, after): (Vec<u8>, Vec<u8>) = table.into_iter().unzip();
-                let mut before = owners(&before);
-    let after = owners(&after);
-                let plan = Moves::between(&before, &after);
-                for change in &plan.moves {
-                    assert_eq!(before[change.partition.index()], change.from);
-                    before[change.partition.index()] = change.to;
-                }
-                let gained: i64 =
-                    plan.shares.iter().map(|share| i64::from(share.after) - i64::from(share.before)).sum();
-                before == after && gained == 0
+        fn moves_lead_from_before_to_after(table: Vec<(u8, u8)>) -> bool {
+            let (before, after): (Vec<u8>, Vec<u8>) = table.into_iter().unzip();
+            let mut before = owners(&before);
+            let after = owners(&after);
+            let plan = Moves::between(&before, &after);
+            for change in &plan.moves {
+                assert_eq!(before[change.partition.index()], change.from);
+                before[change.partition.index()] = change.to;
             }
+            let gained: i64 =
+                plan.shares.iter().map(|share| i64::from(share.after) - i64::from(share.before)).sum();
+            before == after && gained == 0
         }
+    }
 }

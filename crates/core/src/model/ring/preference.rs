@@ -98,8 +98,11 @@ mod tests {
         fn every_list_has_the_homes_in_the_order_of_the_ring(homes: Vec<u64>, few: u64, each: u8) -> bool {
             let each = usize::from(each % 4 + 1);
             let partitions = homes.len() / each;
-            let homes: Vec<NodeId> =
-                homes.into_iter().take(partitions * each).map(|home| NodeId(home % few.clamp(1, 60))).collect();
+            let homes: Vec<NodeId> = homes
+                .into_iter()
+                .take(partitions * each)
+                .map(|home| NodeId(home % few.clamp(1, 60)))
+                .collect();
             let lists = distinct_homes(&homes, each);
             let expected = (0..partitions).map(|index| expected_list(&homes, index * each));
             lists.len() == partitions && lists.iter().map(|list| list.to_vec()).eq(expected)

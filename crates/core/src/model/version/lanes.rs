@@ -113,11 +113,16 @@ mod tests {
             first_lane(own.in_lane(lane)) == own && own.in_lane(lane) != own.in_lane(lane + 1)
         }
 
-        fn a_lane_implies_its_own_generations_up_to_its_counter(sequence: u64, first: u32, counter: u8) -> bool {
+        fn a_lane_implies_its_own_generations_up_to_its_counter(
+            sequence: u64,
+            first: u32,
+            counter: u8,
+        ) -> bool {
             let lane = actor(sequence).in_lane(CHANGE_LANE);
             let other = actor(sequence ^ 1 << 16).in_lane(CHANGE_LANE);
             let vector: VersionVector = [Dot { actor: lane, counter: 100 }].into_iter().collect();
-            let content = |lane: Actor| Dot { actor: lane.generation(first.into()), counter: u64::from(counter) + 1 };
+            let content =
+                |lane: Actor| Dot { actor: lane.generation(first.into()), counter: u64::from(counter) + 1 };
             let clock: VersionVector = [content(lane), content(other)].into_iter().collect();
             let listed = vector.with_generations_of(&clock);
             listed.contains(content(lane)) == (counter < 100)

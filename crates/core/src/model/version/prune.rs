@@ -131,10 +131,12 @@ mod tests {
         fn pruning_gives_the_same_result_as_the_simple_implementation(
             entries: Vec<(u8, u8, u8)>,
             parents: Vec<(u8, u8)>,
-            max: u8
+            max: u8,
         ) -> bool {
-            let past: VersionVector =
-                entries.iter().map(|&(n, m, c)| dot((n % 5).into(), (m % 5).into(), u64::from(c) + 1)).collect();
+            let past: VersionVector = entries
+                .iter()
+                .map(|&(n, m, c)| dot((n % 5).into(), (m % 5).into(), u64::from(c) + 1))
+                .collect();
             let parents: Vec<Actor> =
                 parents.iter().map(|&(n, m)| dot((n % 5).into(), (m % 5).into(), 1).actor).collect();
             let max = usize::from(max % 16);
@@ -142,8 +144,10 @@ mod tests {
         }
 
         fn pruning_adds_nothing_and_keeps_parents(entries: Vec<(u8, u8, u8)>, parent: u8, max: u8) -> bool {
-            let past: VersionVector =
-                entries.iter().map(|&(n, m, c)| dot((n % 5).into(), (m % 5).into(), u64::from(c) + 1)).collect();
+            let past: VersionVector = entries
+                .iter()
+                .map(|&(n, m, c)| dot((n % 5).into(), (m % 5).into(), u64::from(c) + 1))
+                .collect();
             let parents = [dot((parent % 5).into(), 1, 1).actor];
             let cut = pruned(&past, &parents, max.into());
             let kept_parents = parents.iter().all(|&actor| cut.counter(actor) == past.counter(actor));

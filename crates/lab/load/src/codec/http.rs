@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn decodes_each_kind_of_response() {
-        let found = "HTTP/1.1 300 Multiple Choices\r\nX-Riak-Vclock: abc\r\nContent-Length: 3\r\n\r\nxyzHTTP/1.1 next";
+        let found = "HTTP/1.1 300 Multiple Choices\r\nX-Riak-Vclock: abc\r\nContent-Length: 3\r\n\r\n\
+             xyzHTTP/1.1 next";
         let context = Some(Bytes::from_static(b"abc"));
         assert_eq!(
             decode_text(&GET, found),

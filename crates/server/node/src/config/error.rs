@@ -39,11 +39,13 @@ pub enum ConfigError {
     #[error("member.peer: {address} is listed twice; each node needs its own address")]
     DuplicateAddress { address: Endpoint },
     #[error(
-        "advertise: {advertise} is not the address that members use for this node; use {listed} (its member.peer)"
+        "advertise: {advertise} is not the address that members use for this node; use {listed} (its \
+         member.peer)"
     )]
     WrongAdvertise { advertise: Endpoint, listed: Endpoint },
     #[error(
-        "peer: {peer} is not the address that members use for this node; use port {listed_port}, or set advertise"
+        "peer: {peer} is not the address that members use for this node; use port {listed_port}, or \
+         set advertise"
     )]
     WrongPeerPort { peer: SocketAddr, listed_port: u16 },
     #[error("peer: {address} belongs to member {member:?}; {node:?} is not a member and needs its own")]
@@ -72,7 +74,8 @@ pub enum ConfigError {
     )]
     FlightBytes { value: u64 },
     #[error(
-        "reap_after_ms: {value} is not allowed; expected 0 (never) or {min} (request_timeout_ms)..={REAP_LIMIT_MS}"
+        "reap_after_ms: {value} is not allowed; expected 0 (never) or {min} \
+         (request_timeout_ms)..={REAP_LIMIT_MS}"
     )]
     ReapAfter { value: u64, min: u64 },
 

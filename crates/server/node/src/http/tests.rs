@@ -36,7 +36,8 @@ async fn a_body_may_take_long_but_not_trickle() {
         let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
         let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
         tokio::spawn(serve_connection(Box::new(node_stream), client));
-        let head = "PUT /buckets/b/props HTTP/1.1\r\nhost: n1\r\nconnection: close\r\ncontent-type: application/json";
+        let head = "PUT /buckets/b/props HTTP/1.1\r\nhost: n1\r\nconnection: close\r\ncontent-type: \
+             application/json";
         let head = format!("{head}\r\ncontent-length: {}\r\n\r\n", 30 * bytes);
         stream.write_all(head.as_bytes()).await.expect("the node reads");
         for _ in 0..30 {

@@ -28,8 +28,8 @@ pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) 
         let is_allowed =
             |origin: WebOrigin| own_origin.as_ref() == Some(&origin) || allowed_origins.contains(&origin);
         if !page.parse().is_ok_and(is_allowed) {
-            let text = "Web pages from other origins may not change data, unless they are listed in web_origins in \
-                        the node's configuration.\n";
+            let text = "Web pages from other origins may not change data, unless they are listed in \
+                        web_origins in the node's configuration.\n";
             let reason = DenialReason::WebOrigin { page: page.into_owned() };
             return Err(Denial { refusal: Refusal::Forbidden(text.to_owned()), reason });
         }

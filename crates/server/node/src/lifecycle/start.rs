@@ -96,15 +96,16 @@ pub enum RunError {
     /// The store's files are no longer at their paths. Only an operator may restart the node: a new store
     /// could end up below an empty mount point, or in a directory that is still being copied or deleted.
     #[error(
-        "{} was deleted, moved, replaced or unmounted while the node was running; stop the node, put its data \
-         directory back or empty it, and start the node again",
+        "{} was deleted, moved, replaced or unmounted while the node was running; stop the node, put its \
+         data directory back or empty it, and start the node again",
         path.display()
     )]
     Displaced { path: PathBuf },
     /// The data directory is a stale copy: peers have seen a later boot of this store. It may contain data
     /// that has since been deleted.
     #[error(
-        "its data lacks writes that it had at start {seen}: it is a stale copy, or its disk has lost data; this was start {number}"
+        "its data lacks writes that it had at start {seen}: it is a stale copy, or its disk has lost \
+         data; this was start {number}"
     )]
     Outdated { seen: u64, number: u64 },
     /// The node has no data, and its name has left the cluster. It can rejoin as `name`, the next generation
@@ -407,8 +408,9 @@ fn server(
     }
     if settings.file.riak_defaults {
         tracing::warn!(
-            "riak_defaults: an untyped bucket shows only one of several concurrent writes, and the next write discards the others, even \
-             if acknowledged; set allow_mult = true to keep them (docs/use/bucket-types.md)"
+            "riak_defaults: an untyped bucket shows only one of several concurrent writes, \
+                        and the next write discards the others, even if acknowledged; set allow_mult = \
+                        true to keep them (docs/use/bucket-types.md)"
         );
     }
     let clock = peers.clock;
@@ -428,7 +430,8 @@ fn server(
     let saved_status = boot.cluster.as_ref().map(|cluster| cluster.status(settings.core.node));
     if saved_status == Some(Some(MemberStatus::Removed)) {
         tracing::warn!(
-            "this node was removed, so it refuses clients; stop it, and empty its data directory before it rejoins"
+            "this node was removed, so it refuses clients; stop it, and empty its data directory \
+             before it rejoins"
         );
     }
     let may_rejoin = matches!(saved_status, None | Some(Some(MemberStatus::Left)));

@@ -135,8 +135,8 @@ async fn exchange(api: &Arc<ClientApi>, head: &str, user: Option<&str>, body: &s
     let credentials = user.map(|user| format!("authorization: Basic {}\r\n", STANDARD.encode(user)));
     let credentials = credentials.unwrap_or_default();
     let request = format!(
-        "{head}\r\nhost: 127.0.0.1:8098\r\nconnection: close\r\ncontent-type: application/json\r\n{credentials}\
-         content-length: {}\r\n\r\n{body}",
+        "{head}\r\nhost: 127.0.0.1:8098\r\nconnection: close\r\n\
+                 content-type: application/json\r\n{credentials}content-length: {}\r\n\r\n{body}",
         body.len()
     );
     client.write_all(request.as_bytes()).await.expect("the write succeeds");

@@ -92,7 +92,12 @@ fn is_within(inner: &[bool], outer: &[bool]) -> bool {
 }
 
 cartwheel_laws::laws! {
-    fn a_grant_removes_no_permission(policy: Policy, permission: Permission, scope: Scope, grantee: Grantee) -> bool {
+    fn a_grant_removes_no_permission(
+        policy: Policy,
+        permission: Permission,
+        scope: Scope,
+        grantee: Grantee,
+    ) -> bool {
         let mut more = policy.clone();
         more.grant(permission, scope, grantee);
         is_within(&permissions_of(&policy), &permissions_of(&more))
@@ -110,7 +115,12 @@ cartwheel_laws::laws! {
         !policy.allows("mallory", permission, &scope)
     }
 
-    fn revoking_undoes_a_grant(policy: Policy, permission: Permission, scope: Scope, grantee: Grantee) -> bool {
+    fn revoking_undoes_a_grant(
+        policy: Policy,
+        permission: Permission,
+        scope: Scope,
+        grantee: Grantee,
+    ) -> bool {
         let mut before = policy;
         before.revoke(permission, scope.clone(), grantee.clone());
         let mut after = before.clone();
@@ -119,7 +129,11 @@ cartwheel_laws::laws! {
         before == after
     }
 
-    fn a_grant_for_a_type_applies_to_its_buckets(policy: Policy, permission: Permission, bucket: Scope) -> bool {
+    fn a_grant_for_a_type_applies_to_its_buckets(
+        policy: Policy,
+        permission: Permission,
+        bucket: Scope,
+    ) -> bool {
         let wider = |scope: &Scope| match scope {
             Scope::Bucket(bucket) => Scope::Type(bucket.bucket_type.clone()),
             _ => Scope::Any,
@@ -129,7 +143,11 @@ cartwheel_laws::laws! {
         })
     }
 
-    fn a_member_has_the_permissions_of_its_groups(policy: Policy, permission: Permission, scope: Scope) -> bool {
+    fn a_member_has_the_permissions_of_its_groups(
+        policy: Policy,
+        permission: Permission,
+        scope: Scope,
+    ) -> bool {
         let mut policy = policy;
         policy.users.entry("alice".to_owned()).or_default().groups.insert("shop".to_owned());
         policy.groups.entry("shop".to_owned()).or_default().insert("staff".to_owned());

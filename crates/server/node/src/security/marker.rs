@@ -19,8 +19,9 @@ pub(super) fn reconcile(data: &Path, policy: &mut Policy) {
             policy.enabled = Some(true);
             return tracing::error!(
                 marker = %path.display(),
-                "security was on, but this node has lost the cluster's users, and admits none of them until a peer supplies them. \
-                 If no node has them, list users in a file (`security`), or delete the marker and restart the node"
+                "security was on, but this node has lost the cluster's users, and admits none of them \
+                 until a peer supplies them. If no node has them, list users in a file (`security`), or \
+                 delete the marker and restart the node"
             );
         }
         _ => return,

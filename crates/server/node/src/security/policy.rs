@@ -88,18 +88,20 @@ pub(crate) enum GrantMistake {
     )]
     ClusterWide { permission: &'static str, scope: Scope },
     #[error(
-        "{permission} on {} allows nothing outside a bucket type of that name; omit the type to grant it everywhere",
+        "{permission} on {} allows nothing outside a bucket type of that name; omit the type to grant \
+         it everywhere",
         scope.as_written()
     )]
     TypeNamedAny { permission: &'static str, scope: Scope },
     #[error(
-        "{permission} on {} allows nothing outside a bucket type named {ANY}; write {permission} on TYPE {bucket} (most buckets \
-         are of type default), or {permission} on {ANY} for all buckets",
+        "{permission} on {} allows nothing outside a bucket type named {ANY}; write {permission} on TYPE \
+         {bucket} (most buckets are of type default), or {permission} on {ANY} for all buckets",
         scope.as_written()
     )]
     BucketOfAny { permission: &'static str, scope: Scope, bucket: String },
     #[error(
-        "{permission} on {} allows nothing: it applies to a whole bucket type; write {permission} on {bucket_type}",
+        "{permission} on {} allows nothing: it applies to a whole bucket type; write {permission} on \
+         {bucket_type}",
         scope.as_written()
     )]
     TypeWide { permission: &'static str, scope: Scope, bucket_type: String },

@@ -56,9 +56,10 @@ impl EventLog {
                 tracing::error!(
                     seen,
                     number,
-                    "this data directory lacks writes that peers know it had: it is a stale copy, or its disk lost data. The node serves no \
-                     requests until it has asked them. It keeps a copy that is newer than all reaped tombstones, and fetches the rest. \
-                     It quarantines an older one once the other members have all their data"
+                    "this data directory lacks writes that peers know it had: it is a stale copy, or its \
+                     disk lost data. The node serves no requests until it has asked them. It keeps a \
+                     copy that is newer than all reaped tombstones, and fetches the rest. It quarantines \
+                     an older one once the other members have all their data"
                 );
             }
             Event::MemberChanged { node, status } => self.log_member_change(*node, *status, &name),
@@ -82,21 +83,25 @@ impl EventLog {
             Event::RecordMended { key } => {
                 tracing::warn!(%key, "a damaged record was rebuilt from the other homes");
             }
-            Event::OldDataKept => tracing::warn!(
-                "other members lack data too, or keys have only one home, so this node keeps its old or damaged data, and fetches the rest. Keys that were \
-                 deleted since may return"
-            ),
+            Event::OldDataKept => {
+                tracing::warn!(
+                    "other members lack data too, or keys have only one home, so this node \
+                    keeps its old or damaged data, and fetches the rest. Keys that were deleted since \
+                    may return"
+                )
+            }
             Event::MetadataChanged => tracing::info!("users and grants of the cluster changed"),
             Event::LastWriteWins { bucket } => {
-                tracing::warn!(%bucket, "last_write_wins: concurrent writes are resolved by timestamp, so acknowledged ones are lost");
+                tracing::warn!(%bucket, "last_write_wins: concurrent writes are resolved by timestamp, \
+                    so acknowledged ones are lost");
             }
             Event::SiblingsLarge { key, bytes } => {
                 if self.large_keys.is_new(key, Instant::now()) {
                     tracing::warn!(
                         %key,
                         bytes,
-                        "siblings pile up: clients write without the context of a read; at siblings_bytes_max such writes are \
-                         refused"
+                        "siblings pile up: clients write without the context of a read; at \
+                         siblings_bytes_max such writes are refused"
                     );
                 }
             }
@@ -119,7 +124,8 @@ impl EventLog {
             _ if node != self.me => tracing::info!(member, status = status_text, "a member changed"),
             MemberStatus::Removed => {
                 tracing::warn!(
-                    "this node was removed from the cluster: it refuses clients; stop it, and empty its data directory before it rejoins"
+                    "this node was removed from the cluster: it refuses clients; stop it, and empty \
+                     its data directory before it rejoins"
                 );
             }
             MemberStatus::Left => {

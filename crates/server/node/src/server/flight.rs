@@ -96,7 +96,8 @@ impl Flight {
                 self.has_logged_drops = true;
                 tracing::warn!(
                     inputs,
-                    "the flight recorder cannot keep up with the disk and drops inputs; this run cannot be replayed beyond this point"
+                    "the flight recorder cannot keep up with the disk and drops inputs; this run \
+                     cannot be replayed beyond this point"
                 );
             }
             RecordOutcome::Failed if !self.has_logged_failure => {

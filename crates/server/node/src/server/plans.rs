@@ -29,7 +29,8 @@ impl Server {
         if self.lists_only_itself && cluster.active().count() > 1 {
             self.lists_only_itself = false;
             tracing::warn!(
-                "this node would bootstrap a new cluster if it lost its disk; replace the [[member]] in its configuration with the other members"
+                "this node would bootstrap a new cluster if it lost its disk; replace the [[member]] \
+                 in its configuration with the other members"
             );
         }
     }
@@ -43,8 +44,9 @@ impl Server {
         let PlanRisks { last_copies, awaited, .. } = cluster.risks_of_commit(plan, &self.unreachable());
         if last_copies > 0 && !is_forced {
             let message = format!(
-                "n is still being raised, so the plan may remove the only copies of {last_copies} partitions; restart their homes \
-                 and `clear` the plan, or abandon that data with --force"
+                "n is still being raised, so the plan may remove the only copies of \
+                    {last_copies} partitions; restart their homes and `clear` the plan, or abandon that \
+                    data with --force"
             );
             return Err(AdminError::new("last_copy", message));
         }
@@ -53,8 +55,9 @@ impl Server {
             return Ok(());
         }
         let message = format!(
-            "the change cannot finish without {stopped}, which this node cannot reach; start it, or stage `remove` if it is dead, or \
-             `clear` the plan; with --force, the change waits for it"
+            "the change cannot finish without {stopped}, which this node cannot reach; \
+            start it, or stage `remove` if it is dead, or `clear` the plan; with --force, the change \
+            waits for it"
         );
         Err(AdminError::new("stopped", message))
     }
@@ -66,7 +69,8 @@ impl Server {
             stopped => Err(AdminError::new(
                 "stopped",
                 format!(
-                    "{stopped} would have to hand over its copies, but this node cannot reach it; start it, or name it with --dead"
+                    "{stopped} would have to hand over its copies, but this node cannot reach it; \
+                     start it, or name it with --dead"
                 ),
             )),
         }

@@ -103,8 +103,6 @@ impl Configs {
     }
 }
 
-/// A check of whether peers will accept this node's certificate.
-///
 /// The certificate that this node presents to its peers, with verifiers that match theirs.
 pub(super) struct OwnCertificate {
     pub node: String,

@@ -93,7 +93,8 @@ pub enum Refusal {
     #[error("{}", .0.json())]
     Property(PropertyError),
     #[error(
-        "the bodies of all requests together are too large: bodies_bytes_max is {limit} bytes; try again later\n"
+        "the bodies of all requests together are too large: bodies_bytes_max is {limit} bytes; try \
+         again later\n"
     )]
     BodiesTooLarge { limit: usize },
     #[error(

@@ -113,8 +113,9 @@ pub fn refused(refusal: &Refusal) -> Response {
         Refusal::UnknownMethod(_) => html(
             status,
             format!(
-                "<html><head><title>501 Not Implemented</title></head><body><h1>Not Implemented</h1>{refusal}<br>\
-                 <P><HR><ADDRESS>mochiweb+webmachine web server</ADDRESS></body></html>"
+                "<html><head><title>501 Not Implemented</title></head><body><h1>Not \
+                     Implemented</h1>{refusal}<br><P><HR><ADDRESS>mochiweb+webmachine web \
+                     server</ADDRESS></body></html>"
             ),
         ),
         Refusal::MethodNotAllowed { allow } => with(plain_page(status), ALLOW, allow.as_bytes()),
@@ -139,8 +140,9 @@ pub(super) fn no_such_type() -> Response {
 fn no_such_page() -> Response {
     html(
         StatusCode::NOT_FOUND,
-        "<HTML><HEAD><TITLE>404 Not Found</TITLE></HEAD><BODY><H1>Not Found</H1>The requested document was not \
-         found on this server.<P><HR><ADDRESS>mochiweb+webmachine web server</ADDRESS></BODY></HTML>"
+        "<HTML><HEAD><TITLE>404 Not Found</TITLE></HEAD><BODY><H1>Not Found</H1>The requested document \
+         was not found on this server.<P><HR><ADDRESS>mochiweb+webmachine web \
+         server</ADDRESS></BODY></HTML>"
             .to_owned(),
     )
 }
@@ -148,7 +150,8 @@ fn no_such_page() -> Response {
 pub(super) fn plain_page(status: StatusCode) -> Response {
     let reason = status.canonical_reason().unwrap_or_default();
     let page = format!(
-        "<html><head><title>{} {reason}</title></head><body><h1>{reason}</h1><p><hr><address>mochiweb+webmachine web \
+        "<html><head><title>{} \
+         {reason}</title></head><body><h1>{reason}</h1><p><hr><address>mochiweb+webmachine web \
          server</address></body></html>",
         status.as_u16()
     );

@@ -52,9 +52,9 @@ impl PropertyError {
 
     pub(super) fn precision(precision: impl std::fmt::Display) -> Self {
         let why = format!(
-            "{precision} not supported for Hyperloglog precision property for bucket type. Precision must be an integer \
-             between 4 and 16, inclusive (3 < p < 17) and precision can be reduced but never increased after initial \
-             setting"
+            "{precision} not supported for Hyperloglog precision property for bucket type. \
+            Precision must be an integer between 4 and 16, inclusive (3 < p < 17) and precision can be \
+            reduced but never increased after initial setting"
         );
         Self::sentence("hll_precision", why)
     }

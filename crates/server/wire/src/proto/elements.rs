@@ -73,7 +73,8 @@ mod tests {
         fn elements_have_the_bytes_of_the_generated_code(elements: Vec<(Vec<u8>, Vec<u64>)>) -> bool {
             let mut pushed = ElementList::default();
             elements.iter().for_each(|(value, dots)| pushed.push(value, dots.iter().copied()));
-            let decoded = elements.into_iter().map(|(value, dots)| Element { value: value.into(), dots }).collect();
+            let decoded =
+                elements.into_iter().map(|(value, dots)| Element { value: value.into(), dots }).collect();
             pushed.encode_to_vec() == ElementList { decoded, encoded: Vec::new() }.encode_to_vec()
         }
     }

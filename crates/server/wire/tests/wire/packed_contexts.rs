@@ -31,7 +31,9 @@ cartwheel_laws::laws! {
         let context = Context(long(entries).0.with_latest(WallTime(latest)));
         [(Plain, 1), (Packed, 2)].into_iter().all(|(format, first)| {
             let bytes = format.encode(&context);
-            bytes[0] == first && decode_context(&bytes).is_ok_and(|decoded| decoded == context && decoded.0.latest().0 == latest)
+            bytes[0] == first
+                && decode_context(&bytes)
+                    .is_ok_and(|decoded| decoded == context && decoded.0.latest().0 == latest)
         })
     }
 
@@ -47,12 +49,16 @@ cartwheel_laws::laws! {
         decode_context(&bytes).is_err() && decode_context(&bytes[..at]).is_err()
     }
 
-    fn any_body_is_refused_or_has_six_bytes_for_each_entry(entries: Entries, flips: Vec<(usize, u8)>) -> bool {
+    fn any_body_is_refused_or_has_six_bytes_for_each_entry(
+        entries: Entries,
+        flips: Vec<(usize, u8)>,
+    ) -> bool {
         let body = Packed.encode(&long(entries)).slice(5..);
         flips.into_iter().all(|(at, flip)| {
             let mut changed = body.to_vec();
             changed[at % body.len()] ^= flip;
-            !decode_context(&with_checksum(&changed)).is_ok_and(|decoded| 6 * decoded.0.entries().len() > body.len())
+            !decode_context(&with_checksum(&changed))
+                .is_ok_and(|decoded| 6 * decoded.0.entries().len() > body.len())
         })
     }
 }

@@ -99,10 +99,12 @@ cartwheel_laws::laws! {
     /// The values of a received message are slices of its bytes, while those of other messages are not.
     fn split_inputs_from_peers(message: AnyMessage) -> bool {
         let bytes = encode_message(&message.0);
-        [decode_message(bytes.clone()).expect("encoded bytes can be decoded"), message.0].into_iter().all(|message| {
-            let input = Input::Peer { from: NodeId(7), message };
-            decode_input(join_values(&input, Some(&bytes))) == Ok(input)
-        })
+        [decode_message(bytes.clone()).expect("encoded bytes can be decoded"), message.0].into_iter().all(
+            |message| {
+                let input = Input::Peer { from: NodeId(7), message };
+                decode_input(join_values(&input, Some(&bytes))) == Ok(input)
+            },
+        )
     }
 
     fn boots(boot: AnyBoot) -> bool {

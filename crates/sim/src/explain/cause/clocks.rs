@@ -54,7 +54,13 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
     if !is_skewed {
         let tick = Span::from_ns(late.clock.tick_us * 1_000);
         cause.note("tick");
-        cause.tell(late.event, format!("The clocks advance only in steps of {tick} (`clock.tick`), which is too coarse to tell the two apart"));
+        cause.tell(
+            late.event,
+            format!(
+                "The clocks advance only in steps of {tick} (`clock.tick`), which is too coarse to tell \
+             the two apart"
+            ),
+        );
         return Some(());
     }
     let reading = |stamping: Stamping<'_>| {
@@ -77,7 +83,11 @@ pub fn wrong_order(trail: &Trail, kept: Stamp, lost: Stamp, cause: &mut Cause) -
     match &decisive_jumps(trail, origin, late, skew_us, gap_us)[..] {
         [] => {
             cause.note("offset or drift");
-            cause.tell(origin.event, "No clock jump is required for that: the scenario lets the clocks differ (`clock.offset_max`, `clock.drift_max_ppm`)");
+            cause.tell(
+                origin.event,
+                "No clock jump is required for that: the scenario lets the clocks differ \
+                 (`clock.offset_max`, `clock.drift_max_ppm`)",
+            );
         }
         jumps => {
             let names = and(jumps.iter().map(|jump| cause.blame(jump)).collect::<Vec<_>>());

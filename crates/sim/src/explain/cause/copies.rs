@@ -54,8 +54,8 @@ pub fn dropped(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Optio
     cause.tell(
         changed,
         format!(
-            "According to its ring, the homes (the nodes that must keep the key) were {}; since it stored this state at {}, it had \
-             received a handoff confirmation from {confirmed}{hints}",
+            "According to its ring, the homes (the nodes that must keep the key) were {}; since it \
+             stored this state at {}, it had received a handoff confirmation from {confirmed}{hints}",
             and(&change.homes),
             changed.at()
         ),

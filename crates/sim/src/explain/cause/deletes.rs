@@ -54,7 +54,10 @@ pub fn returned(trail: &Trail, violation: &Violation, cause: &mut Cause) -> Opti
         let name = cause.blame(fault);
         cause.tell(
             fault,
-            format!("{holder} had regained {write} due to {name}, and continued with what its disk held at that point"),
+            format!(
+                "{holder} had regained {write} due to {name}, and continued with what its disk held at \
+                 that point"
+            ),
         );
         cause.tell(
             reaping.0,

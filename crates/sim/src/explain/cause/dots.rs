@@ -41,7 +41,8 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
     cause.tell(
         second.0,
         format!(
-            "{subject} was assigned to two writes: {} gave {dot} to {} at {}, and {node} gave it to {} at {at}",
+            "{subject} was assigned to two writes: {} gave {dot} to {} at {}, and {node} gave it to {} \
+             at {at}",
             first.lane,
             one.write,
             first.at(),
@@ -56,8 +57,8 @@ pub fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> 
         cause.tell(
             first,
             format!(
-                "An actor must belong to a single store, but {} (started at {one_at}) and {node} (started at {other_at}) both \
-                 issued dots under the same actor",
+                "An actor must belong to a single store, but {} (started at {one_at}) and {node} \
+                 (started at {other_at}) both issued dots under the same actor",
                 first.lane
             ),
         );
@@ -81,12 +82,13 @@ fn forgotten_count(trail: &Trail, first: &Event, second: Store<'_>, cause: &mut 
     let [(next, found), (previous, left)] = [gap[0], gap[1]];
     let predicate = match trail.source(gap[0]) {
         _ if next.seq == second.0.seq && found.before.is_empty() => {
-            "had no record of the key, and restarted the counter of its old actor instead of using a new actor"
+            "had no record of the key, and restarted the counter of its old actor instead of using a \
+             new actor"
                 .into()
         }
         Some((_, message)) if found.before.is_empty() => format!(
-            "had no record of the key until it received {} from {} at {}, and then continued the counter of its old actor from the \
-             value in that copy",
+            "had no record of the key until it received {} from {} at {}, and then continued the counter \
+             of its old actor from the value in that copy",
             found.incoming.names(),
             message.from,
             next.at()

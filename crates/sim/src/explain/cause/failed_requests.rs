@@ -93,15 +93,29 @@ fn name_setting(trail: &Trail, first: &Event, end: &Event, met: &[Kind<'_>], cau
             )
         });
         let opening = way.unwrap_or_else(|| "A".into());
-        cause.tell(end, format!("{opening} client makes one request at a time, so its later visits had to wait (`clients`, `rate`)"));
+        cause.tell(
+            end,
+            format!(
+                "{opening} client makes one request at a time, so its later visits had to wait (`clients`, \
+             `rate`)"
+            ),
+        );
     } else if trail.has_device && (has_queued || is_overloaded) {
         cause.note("queue");
-        cause.tell(end, "Each disk serves one request at a time (`disk.device`), so its queue grows with the load (`rate`, `clients`)");
+        cause.tell(
+            end,
+            "Each disk serves one request at a time (`disk.device`), so its queue grows with the load \
+             (`rate`, `clients`)",
+        );
     } else if first.is_strict() {
         cause.note("strict");
         cause.tell(first, "The request was `strict`, so no fallback could stand in for a home");
     } else if is_overloaded {
-        cause.tell(end, "A node rejects work that would wait too long for its disk (`storage_wait_max`), which depends on the load and on `[disk]`");
+        cause.tell(
+            end,
+            "A node rejects work that would wait too long for its disk (`storage_wait_max`), which \
+             depends on the load and on `[disk]`",
+        );
     } else if let Some(cluster) = trail.cluster.as_ref().filter(|_| {
         cause.faults.is_empty() && matches!(end.error(), Some(Error::Client(ClientError::Timeout { .. })))
     }) {
@@ -156,7 +170,13 @@ fn overload(trail: &Trail, end: &Event, cause: &mut Cause) {
     };
     let name = cause.blame(fault);
     let over = seconds(fault.ends_ns());
-    cause.tell(fault, format!("The last fault to end was {name}, at {over}, so after that only client load and repairs kept the nodes busy"));
+    cause.tell(
+        fault,
+        format!(
+            "The last fault to end was {name}, at {over}, so after that only client load and repairs kept \
+         the nodes busy"
+        ),
+    );
 }
 
 /// Returns the obstacles of one attempt. `sent` and `end` are the client's events.

@@ -60,10 +60,12 @@ pub fn disagreement(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
             && [(one, other), (other, one)].contains(&(event.lane, event.peer().unwrap_or(event.lane)))
     };
     let exchanges: Vec<&Event> = trail.during(faults_ended.at_ns..).filter(is_exchange).collect();
-    cause.tell( exchanges.last()?,
+    cause.tell(
+        exchanges.last()?,
         format!(
-            "In the end, {one} and {other} still disagree on the state of the cluster (its members, its ring and the properties \
-             of its buckets), although gossip delivered the full state of one to the other {} after the faults had ended",
+            "In the end, {one} and {other} still disagree on the state of the cluster (its members, its \
+             ring and the properties of its buckets), although gossip delivered the full state of one to \
+             the other {} after the faults had ended",
             counted(exchanges.len(), "time")
         ),
     );
@@ -106,8 +108,8 @@ pub fn mistaken_for_stale(trail: &Trail, violation: &Violation, cause: &mut Caus
     cause.tell(
         event,
         format!(
-            "According to its disk, this is boot {number} (one run of the node), but it believed that the other members had seen a later \
-             boot of it, with the number {seen}"
+            "According to its disk, this is boot {number} (one run of the node), but \
+        it believed that the other members had seen a later boot of it, with the number {seen}"
         ),
     );
     let start = trail.before(event).find(|step| step.lane == node && step.what == StepKind::Up)?;

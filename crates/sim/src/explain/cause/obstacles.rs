@@ -71,7 +71,8 @@ impl Obstacle<'_> {
             }
             Kind::FullSlowDisk(factor) => (
                 format!(
-                    "rejected work, because too much was queued for a disk that is {factor} times slower (`disk.slow`)"
+                    "rejected work, because too much was queued for a disk that is {factor} times \
+                     slower (`disk.slow`)"
                 ),
                 "",
             ),

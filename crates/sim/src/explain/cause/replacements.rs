@@ -56,7 +56,8 @@ fn by_vector_clock(
             format!("as a duplicate of {new}, although they are different writes: both have the same {DOT}")
         }
         _ => format!(
-            "as superseded by {new}, whose writer had never read it: the {DOT} of {old} is in the {VECTOR_CLOCK} of {new}"
+            "as superseded by {new}, whose writer had never read it: the {DOT} of {old} is in the \
+             {VECTOR_CLOCK} of {new}"
         ),
     };
     cause.note("vector clock");
@@ -75,7 +76,10 @@ fn by_vector_clock(
         let since = cause.blame_with(", as set by", setting);
         cause.tell(
             setting.unwrap_or(coordinator),
-            format!("The bucket keeps only one value{since}, so a write also replaces versions that its client has not seen: a known limit"),
+            format!(
+                "The bucket keeps only one value{since}, so a write also replaces versions that its \
+                 client has not seen: a known limit"
+            ),
         );
         return concurrency(trail, drop, cause);
     }
@@ -125,7 +129,10 @@ fn by_clock(
     cause.note(LAST_WRITE_WINS);
     cause.tell(
         event,
-        format!("{opening} and kept {new}, because the bucket keeps only the version with the latest timestamp (last-write-wins){since}: {stamps}"),
+        format!(
+            "{opening} and kept {new}, because the bucket keeps only the version with the latest \
+             timestamp (last-write-wins){since}: {stamps}"
+        ),
     );
     clocks::wrong_order(trail, kept, lost, cause).or_else(|| concurrency(trail, drop, cause))
 }
@@ -155,7 +162,13 @@ fn concurrency(trail: &Trail, Replacement { old, new, .. }: Replacement, cause: 
     match read.zip(began).zip(subject.acknowledgement(trail)) {
         Some(((read, _), _)) if was_heard(read) => {
             cause.note("hidden");
-            cause.tell(read, format!("{opening}, after a read that showed only the latest of the concurrent versions, and not {old}"));
+            cause.tell(
+                read,
+                format!(
+                    "{opening}, after a read that showed only the latest of the concurrent versions, and \
+                 not {old}"
+                ),
+            );
             Some(())
         }
         Some(((read, began), acknowledged)) if acknowledged.index < began.index => {

@@ -22,7 +22,13 @@ pub fn unknown_request(trail: &Trail, violation: &Violation, cause: &mut Cause) 
         trail.stores_of(violation).find(|(step, _)| step.update() == Some(UpdateKind::Coordinate))?;
     let key = trail.key();
     let at = event.at();
-    cause.tell(event, format!("{node} stored a put to {key} at {at} under a request ID that no client had sent, so it could take effect twice"));
+    cause.tell(
+        event,
+        format!(
+            "{node} stored a put to {key} at {at} under a request ID that no client had sent, so it could \
+         take effect twice"
+        ),
+    );
     let forward = trail.before(event).find(|step| {
         step.sends(MessageKind::Forward) && step.peer() == Some(node) && step.write().is_none()
     })?;
@@ -162,7 +168,13 @@ pub fn empty_after_loss(trail: &Trail, violation: &Violation, cause: &mut Cause)
     let loss = cause.blame(fault);
     let key = trail.key();
     let at = reply.at();
-    cause.tell(reply, format!("{node} told {peer} at {at} that {key} does not exist, although it had not refetched its data since {loss}"));
+    cause.tell(
+        reply,
+        format!(
+            "{node} told {peer} at {at} that {key} does not exist, although it had not refetched its data \
+         since {loss}"
+        ),
+    );
     let start = trail.before(reply).find(|event| event.lane == node && event.what == StepKind::Up)?;
     let mut silence = |other: Lane| match obstacles::between_nodes(trail, (node, other), start) {
         Some(obstacle) if obstacle.fault.is_some_and(|fault| fault.lasts_at(reply.at_ns)) => {
@@ -219,7 +231,10 @@ pub fn short_quorum(trail: &Trail, violation: &Violation, cause: &mut Cause) -> 
     let hints = and(&change.hints);
     cause.tell(
         store,
-        format!("No other node had confirmed the write: {node} had only its own copy, with a {HINT} for {hints} on the same disk"),
+        format!(
+            "No other node had confirmed the write: {node} had only its own copy, with a {HINT} for \
+             {hints} on the same disk"
+        ),
     );
     Some(())
 }

@@ -149,7 +149,8 @@ pub fn out_of_time(trail: &Trail, cause: &mut Cause) -> Option<()> {
     cause.tell(
         faults_ended,
         format!(
-            "All faults ended at {}, and the time allowed for convergence (`settle`) ran out {settle} later{work}{hints}{pace}",
+            "All faults ended at {}, and the time allowed for convergence (`settle`) ran out {settle} \
+             later{work}{hints}{pace}",
             faults_ended.at()
         ),
     );

@@ -67,8 +67,9 @@ pub fn not_linearizable(trail: &Trail, violation: &Violation, cause: &mut Cause)
         cause.tell(
             subject.coordination,
             format!(
-                "The put of {write} had not been acknowledged, so R + W > N does not help: a get can return a write that fewer than W \
-                 nodes have, and repairs the others only after its response"
+                "The put of {write} had not been acknowledged, so R + W > N does not help: a get can \
+                     return a write that fewer than W nodes have, and repairs the others only after its \
+                     response"
             ),
         );
     }
@@ -171,13 +172,20 @@ fn overlap(
         cause.tell(
             answer,
             format!(
-                "The get counted {r} and the put {w} of N = {n} nodes, so their quorums need not overlap (R + W ≤ N)"
+                "The get counted {r} and the put {w} of N = {n} nodes, so their quorums need not \
+                 overlap (R + W ≤ N)"
             ),
         );
     } else if !roles.is_empty() {
         cause.note("sloppy quorum");
         let homes = and(homes);
         let roles = roles.join(", and ");
-        cause.tell(answer, format!("The two quorums did not overlap, because fallbacks may stand in for the homes {homes} (a sloppy quorum): {roles}"));
+        cause.tell(
+            answer,
+            format!(
+                "The two quorums did not overlap, because fallbacks may stand in for the homes {homes} (a \
+             sloppy quorum): {roles}"
+            ),
+        );
     }
 }

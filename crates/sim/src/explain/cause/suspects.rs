@@ -174,7 +174,8 @@ impl Suspects<'_> {
         })?;
         let [first, second] = [first, second].map(|faults| and(faults.iter().map(name)));
         Some(format!(
-            "No single fault is required, because this seed fails with only {first}, and also with only {second}"
+            "No single fault is required, because this seed fails with only {first}, and also with \
+             only {second}"
         ))
     }
 

@@ -21,7 +21,10 @@ pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -
     let key = trail.key();
     cause.tell(
         event,
-        format!("{node} kept {old} of {key} alongside {new} at {at}, although the writer of {new} had read {old} and so replaced it"),
+        format!(
+            "{node} kept {old} of {key} alongside {new} at {at}, although the writer of {new} had read \
+             {old} and so replaced it"
+        ),
     );
     let dot = change.after.version(old)?.dot;
     let stored = &change.after.version(new)?.past;
@@ -56,7 +59,10 @@ pub fn kept_alongside(trail: &Trail, violation: &Violation, cause: &mut Cause) -
     let given = entries(original);
     cause.tell(
         coordinator,
-        format!("The client sent the context {sent}, but at {at}, {node} gave {new} the {VECTOR_CLOCK} {given}, which {lack}"),
+        format!(
+            "The client sent the context {sent}, but at {at}, {node} gave {new} the {VECTOR_CLOCK} \
+             {given}, which {lack}"
+        ),
     );
     let (unseen, _) = made.before.versions().find(|(_, version)| !issued.context.contains(version.dot))?;
     let ((other, _), _) = trail.coordination(unseen)?;
@@ -85,7 +91,13 @@ fn shortened_on_arrival(trail: &Trail, store: Store<'_>, write: WriteId, cause: 
     let from = message.from;
     let node = arrival.lane;
     let at = arrival.at();
-    cause.tell(arrival, format!("{from} still had the longer vector clock when it sent {write}, so it was truncated when {node} received it at {at}"));
+    cause.tell(
+        arrival,
+        format!(
+            "{from} still had the longer vector clock when it sent {write}, so it was truncated when \
+         {node} received it at {at}"
+        ),
+    );
     Some(())
 }
 
@@ -107,8 +119,8 @@ pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     cause.tell(
         event,
         format!(
-            "Repairs delivered the other version {times}, but each node kept the one it already had: {} kept {} over \
-             {}, and {} kept {} over {}",
+            "Repairs delivered the other version {times}, but each node kept the one it already had: {} \
+             kept {} over {}, and {} kept {} over {}",
             event.lane, kept.0, refused.0, other.lane, refused.0, kept.0
         ),
     );
@@ -120,7 +132,10 @@ pub fn refusals(trail: &Trail, cause: &mut Cause) -> Option<()> {
     let stamp = since_epoch(kept.1.written_at);
     cause.tell(
         first,
-        format!("The bucket keeps only the version with the later timestamp (last-write-wins), and both have the timestamp {stamp}"),
+        format!(
+            "The bucket keeps only the version with the later timestamp (last-write-wins), and both \
+             have the timestamp {stamp}"
+        ),
     );
     Some(())
 }

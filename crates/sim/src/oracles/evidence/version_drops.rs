@@ -123,8 +123,8 @@ impl VersionDrop {
         let at = seconds(self.at_ns);
         if self.is_causal {
             format!(
-                "was dropped at {node} at {at}, as if {replacement} had replaced it: its dot {dot} is in the causal history of \
-                 {replacement}, whose writer had never seen it"
+                "was dropped at {node} at {at}, as if {replacement} had replaced it: its dot {dot} \
+                     is in the causal history of {replacement}, whose writer had never seen it"
             )
         } else {
             let clocks = if self.written_at == self.replacement_written_at {

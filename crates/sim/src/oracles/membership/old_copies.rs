@@ -127,7 +127,8 @@ impl OldCopyOracle {
             let facts = found(ViolationKind::Other, *node, at_ns).peer(number(peer));
             findings.add(Promise::RingConverge, facts, || {
                 format!(
-                    "{node} lacks updates that it had acknowledged to {peer}, and did not notice that when {peer} answered at {}",
+                    "{node} lacks updates that it had acknowledged to {peer}, and did not notice that \
+                     when {peer} answered at {}",
                     seconds(at_ns)
                 )
             });

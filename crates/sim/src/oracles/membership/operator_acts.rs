@@ -73,9 +73,16 @@ impl OperatorActOracle {
         for &(node, call, member) in &self.second_leaves {
             let is_acknowledged = !self.calls.contains(&(node, call));
             if is_acknowledged && !is_lost(node) && last.status(member) == Some(MemberStatus::Member) {
-                findings.add(Promise::RingConverge, found(ViolationKind::Other, node, snapshot.at_ns), || {
-                    format!("{node} acknowledged the second leave of {member}, but at the end it is still a member")
-                });
+                findings.add(
+                    Promise::RingConverge,
+                    found(ViolationKind::Other, node, snapshot.at_ns),
+                    || {
+                        format!(
+                            "{node} acknowledged the second leave of {member}, but at the end it is still \
+                         a member"
+                        )
+                    },
+                );
             }
         }
         for (node, at_ns, saved) in &self.acknowledged {

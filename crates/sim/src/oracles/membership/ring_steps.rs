@@ -135,8 +135,11 @@ impl RingChange {
                 let facts = found(ViolationKind::Other, node, snapshot.at_ns).peer(number(new));
                 findings.add_missing(Promise::NewHomesWhole, key, Missing::State(state), facts, || {
                     let writes = join(snapshot.truth.of_siblings(state), "+");
-let at = seconds(snapshot.at_ns);
-                    format!("{node} switched to the new homes at {at}, but {new} lacks {writes} of {key}, which the old home {old} had")
+                    let at = seconds(snapshot.at_ns);
+                    format!(
+                        "{node} switched to the new homes at {at}, but {new} lacks {writes} of {key}, \
+                         which the old home {old} had"
+                    )
                 });
             }
         }

@@ -43,9 +43,10 @@ impl RestOracle {
         let facts = Violation::of(ViolationKind::Other).at_ns(at_ns);
         findings.add(Promise::AtRest, facts, || {
             let began = seconds(converged_ns);
-let now = seconds(at_ns);
+            let now = seconds(at_ns);
             format!(
-                "the cluster had converged at {began}, and until {now} nodes took {} more actions; the last one: {}",
+                "the cluster had converged at {began}, and until {now} nodes took {} more actions; the \
+                 last one: {}",
                 self.count, self.last
             )
         });
@@ -102,10 +103,8 @@ mod tests {
         oracle.on_timeout(9_000_000, &mut findings);
         assert_eq!(
             findings.examples(Promise::AtRest),
-            [
-                "the cluster had converged at 0.002 s, and until 0.009 s nodes took 1 more actions; the last one: n1 repairs \
-                 b/k at n2 after a read at 0.004 s"
-            ]
+            ["the cluster had converged at 0.002 s, and until 0.009 s nodes took 1 more actions; the \
+              last one: n1 repairs b/k at n2 after a read at 0.004 s"]
         );
     }
 }

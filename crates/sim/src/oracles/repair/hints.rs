@@ -138,11 +138,11 @@ impl HintOracle {
                 let facts = found(ViolationKind::HintLeft, holder, now_ns).peer(number(home)).key(&name.2);
                 findings.add(Promise::HintLive, facts, || {
                     let now = seconds(now_ns);
-let since = seconds(since);
-let limit = seconds(limit_ns);
+                    let since = seconds(since);
+                    let limit = seconds(limit_ns);
                     format!(
-                        "{holder} still has a hint with {} for {home} at {now}, and could have delivered it since \
-                         {since}: longer than {limit}",
+                        "{holder} still has a hint with {} for {home} at {now}, and could have delivered \
+                         it since {since}: longer than {limit}",
                         name.2
                     )
                 });
@@ -200,9 +200,8 @@ mod tests {
     fn an_undelivered_hint_is_reported_once() {
         assert_eq!(
             check_for_ten_seconds(|_| found(1, Some(500_000_000))),
-            [
-                "n4 still has a hint with b/k for n2 at 6.000 s, and could have delivered it since 0.500 s: longer than 4.500 s"
-            ]
+            ["n4 still has a hint with b/k for n2 at 6.000 s, and could have delivered it since \
+                 0.500 s: longer than 4.500 s"]
         );
     }
 

@@ -147,10 +147,10 @@ impl HintsSufficeOracle {
                 let facts = found(ViolationKind::Diverged, *home, snapshot.at_ns).write(*write);
                 findings.add_missing(Promise::HintsSuffice, key, Missing::Write(*write), facts, || {
                     let at = seconds(snapshot.at_ns);
-let since = seconds(*acknowledged_ns);
+                    let since = seconds(*acknowledged_ns);
                     format!(
-                        "at {at} no hint is left, and {home} lacks {write} of {key}, which {coordinator} had acknowledged \
-                         at {since}, and anything that has seen it"
+                        "at {at} no hint is left, and {home} lacks {write} of {key}, which \
+                        {coordinator} had acknowledged at {since}, and anything that has seen it"
                     )
                 });
             }

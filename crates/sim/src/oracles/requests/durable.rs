@@ -74,9 +74,10 @@ pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bo
             let Claim { node, key, state, since_ns } = claim;
             let dots = join(state.versions().iter().map(|version| version.dot), " ");
             let at = seconds(at_ns);
-let sent = seconds(since_ns);
+            let sent = seconds(since_ns);
             format!(
-                "{node} acknowledged [{dots}] of {key} to {to} at {at} (sent at {sent}), but did not hold it durably"
+                "{node} acknowledged [{dots}] of {key} to {to} at {at} (sent at {sent}), but did not \
+                 hold it durably"
             )
         });
     }
@@ -126,9 +127,8 @@ mod tests {
         check_acknowledgement(2_000_000, NodeId(1), claim, holds(&disk), &mut findings);
         assert_eq!(
             findings.examples(Promise::DurableAck),
-            [
-                "n2 acknowledged [n1.1.1:1] of b/k to n1 at 0.002 s (sent at 0.001 s), but did not hold it durably"
-            ]
+            ["n2 acknowledged [n1.1.1:1] of b/k to n1 at 0.002 s (sent at 0.001 s), but did not \
+                 hold it durably"]
         );
         assert!(disk.log.write(8).unwrap());
         disk.log.sync(false).unwrap();

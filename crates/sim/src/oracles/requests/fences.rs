@@ -66,7 +66,10 @@ impl FenceOracle {
         {
             findings.add(Promise::DurableAck, found(ViolationKind::Other, node, at_ns).key(key), || {
                 let at = seconds(at_ns);
-                format!("{node} stored a write of {key} with fence {fence} at {at}, after it had agreed to reap that key under fence {agreed}")
+                format!(
+                    "{node} stored a write of {key} with fence {fence} at {at}, after it had agreed to \
+                     reap that key under fence {agreed}"
+                )
             });
         }
     }

@@ -78,7 +78,10 @@ impl LinkOracle {
             let facts = found(ViolationKind::Other, from.id(), turn.queued_ns).peer(to.number());
             findings.add(Promise::LinksFlow, facts, || {
                 let [queued, left, allowed] = [turn.queued_ns, leaves_ns, allowed_ns].map(seconds);
-                format!("a small message from {from} to {to} waited behind large ones from {queued} to {left}: longer than {allowed}")
+                format!(
+                    "a small message from {from} to {to} waited behind large ones from {queued} to \
+                     {left}: longer than {allowed}"
+                )
             });
         }
     }
@@ -105,10 +108,17 @@ impl LinkOracle {
         let limit = self.limits.bytes_max;
         if 2 * bytes < limit {
             let (from, to) = self.ends;
-            findings.add(Promise::LinksFlow, found(ViolationKind::Other, from.id(), now_ns).peer(to.number()), || {
-                let now = seconds(now_ns);
-                format!("{from} dropped a message for {to} at {now}, although its queue held {bytes} of {limit} bytes, excluding the largest value")
-            });
+            findings.add(
+                Promise::LinksFlow,
+                found(ViolationKind::Other, from.id(), now_ns).peer(to.number()),
+                || {
+                    let now = seconds(now_ns);
+                    format!(
+                        "{from} dropped a message for {to} at {now}, although its queue held {bytes} of \
+                     {limit} bytes, excluding the largest value"
+                    )
+                },
+            );
         }
     }
 

@@ -163,12 +163,12 @@ impl OverlapOracle {
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
         findings.add_missing(Promise::Overlap, &get.key, Missing::Write(write), facts, || {
             let began = seconds(get.at_ns);
-let at = seconds(snapshot.at_ns);
-let by = join(&answer.by, "+");
+            let at = seconds(snapshot.at_ns);
+            let by = join(&answer.by, "+");
             format!(
-                "a read of {} that began at {began} was answered by {node} at {at} on behalf of {by}, a quorum of the \
-                 homes of {}, without {write}, which a quorum of all homes had acknowledged before, or anything that had \
-                 seen it",
+                "a read of {} that began at {began} was answered by {node} at {at} on behalf of {by}, a \
+                 quorum of the homes of {}, without {write}, which a quorum of all homes had \
+                 acknowledged before, or anything that had seen it",
                 get.key,
                 now.version()
             )
@@ -285,7 +285,8 @@ let by = join(&answer.by, "+");
         let facts = Violation::of(ViolationKind::Other).at_ns(snapshot.at_ns);
         findings.add(Promise::Overlap, facts, || {
             format!(
-                "at {} gets still use {reader} and puts {writer}, whose quorums for partition {} need not overlap",
+                "at {} gets still use {reader} and puts {writer}, whose quorums for partition {} need \
+                 not overlap",
                 seconds(snapshot.at_ns),
                 partition.0
             )

@@ -118,8 +118,8 @@ impl RecoveryOracle {
             findings.add(Promise::QuorumTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
-                    "{node} told {to} at {at} that {key} does not exist, but its disk was lost and it has not fetched \
-                     that partition again"
+                    "{node} told {to} at {at} that {key} does not exist, but its disk was lost and \
+                    it has not fetched that partition again"
                 )
             });
         }

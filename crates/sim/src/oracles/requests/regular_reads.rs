@@ -99,11 +99,11 @@ impl RegularOracle {
         let facts = found(ViolationKind::StaleRead, node, snapshot.at_ns).write(write);
         findings.add_missing(Promise::Regular, &get.key, Missing::Write(write), facts, || {
             let began = seconds(get.at_ns);
-let at = seconds(snapshot.at_ns);
-let by = join(&answer.by, "+");
+            let at = seconds(snapshot.at_ns);
+            let by = join(&answer.by, "+");
             format!(
-                "a read of {} that began at {began} was answered by {node} at {at} on behalf of {by} without {write}, \
-                 which {home} had acknowledged before, or anything that had seen it",
+                "a read of {} that began at {began} was answered by {node} at {at} on behalf of {by} \
+                     without {write}, which {home} had acknowledged before, or anything that had seen it",
                 get.key
             )
         });
@@ -176,10 +176,8 @@ mod tests {
         assert_eq!(read(None, &[2], &[2, 3]), [] as [&str; 0]);
         assert_eq!(
             read(None, &[1], &[2, 3]),
-            [
-                "a read of b/k that began at 0.002 s was answered by n3 at 0.003 s on behalf of n2+n3 without w2, which \
-              n2 had acknowledged before, or anything that had seen it"
-            ]
+            ["a read of b/k that began at 0.002 s was answered by n3 at 0.003 s on behalf of n2+n3 \
+              without w2, which n2 had acknowledged before, or anything that had seen it"]
         );
         assert_eq!(read(None, &[], &[2, 3]).len(), 1);
     }

@@ -119,8 +119,8 @@ impl ContextOracle {
             findings.add(Promise::ContextTruth, facts, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
-                    "{} answered a request for {key} at {at} with a context that covers {write} ({dot}), which the answer \
-                     neither shows nor replaces",
+                    "{} answered a request for {key} at {at} with a context that covers {write} \
+                    ({dot}), which the answer neither shows nor replaces",
                     call.0
                 )
             });
@@ -179,10 +179,8 @@ mod tests {
         assert_eq!(check_context(&[dot(1, 2)]), [] as [&str; 0]);
         assert_eq!(
             check_context(&[dot(1, 2), dot(2, 1)]),
-            [
-                "n3 answered a request for b/k at 0.002 s with a context that covers w3 (n2.1.1:1), which the answer neither \
-                 shows nor replaces"
-            ]
+            ["n3 answered a request for b/k at 0.002 s with a context that covers w3 (n2.1.1:1), which \
+              the answer neither shows nor replaces"]
         );
     }
 }

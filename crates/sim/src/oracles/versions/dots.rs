@@ -72,7 +72,10 @@ impl DotOracle {
             findings.add(Promise::DotUnique, facts, || {
                 let first = seconds(first_ns);
                 let second = seconds(at_ns);
-                format!("{node} issued {dot} for {key} at {second}, but it had identified another write since {first}")
+                format!(
+                    "{node} issued {dot} for {key} at {second}, but it had identified another write \
+                     since {first}"
+                )
             });
         }
         let last = self.last.get_or_default((key.clone(), first_lane(dot.actor)));
@@ -100,7 +103,8 @@ impl DotOracle {
                 let may = start.map_or_else(String::new, |start| {
                     let NodeStart { store, boot, continuous_since } = start;
                     format!(
-                        ": its store is {:x}, its boots since the last unclean stop are {continuous_since} to {boot}",
+                        ": its store is {:x}, its boots since the last unclean stop are \
+                         {continuous_since} to {boot}",
                         store.0
                     )
                 });
@@ -182,10 +186,8 @@ mod tests {
         let crashed = NodeStart { boot: 2, continuous_since: 2, ..START };
         assert_eq!(
             check_dots(crashed, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone),
-            [
-                "n1 issued n1.1.1.1:1 for b/k at 0.005 s, but may not use that actor: its store is 1, its boots \
-              since the last unclean stop are 2 to 2"
-            ]
+            ["n1 issued n1.1.1.1:1 for b/k at 0.005 s, but may not use that actor: its store is 1, its \
+              boots since the last unclean stop are 2 to 2"]
         );
         let stopped = NodeStart { boot: 2, continuous_since: 1, ..START };
         assert_eq!(check_dots(stopped, &[(dot(1, 1), 1)]).examples(Promise::ClockMonotone).len(), 0);

@@ -119,10 +119,8 @@ mod tests {
         assert_eq!(check_siblings(false, false, true), [] as [&str; 0]);
         assert_eq!(
             check_siblings(true, false, true),
-            [
-                "w1 of b/k is shown at n2 since 0.007 s, and undoes w2, whose writer had already been told that it was \
-                 applied"
-            ]
+            ["w1 of b/k is shown at n2 since 0.007 s, and undoes w2, whose writer had already been told \
+              that it was applied"]
         );
     }
 }

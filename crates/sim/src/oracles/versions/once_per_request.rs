@@ -127,10 +127,10 @@ impl OncePerRequestOracle {
         if let Some(&DotRecord { at_ns: before, dot: first, .. }) = earlier {
             findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
                 let at = seconds(at_ns);
-let before = seconds(before);
+                let before = seconds(before);
                 format!(
-                    "{node} issued {dot} for {key} at {at}, although it had issued {first} for the same request \
-                     at {before}"
+                    "{node} issued {dot} for {key} at {at}, although it had issued {first} for the \
+                    same request at {before}"
                 )
             });
         } else if let Some(held) = held {
@@ -154,7 +154,10 @@ let before = seconds(before);
         {
             findings.add(Promise::OncePerRequest, facts(ViolationKind::DoneTwice), || {
                 let at = seconds(at_ns);
-                format!("{node} issued {dot} for {key} at {at}, and {other} issued {first}, although the client had sent the request once")
+                format!(
+                    "{node} issued {dot} for {key} at {at}, and {other} issued {first}, although the \
+                     client had sent the request once"
+                )
             });
         }
         if !made.is_empty() {
@@ -257,7 +260,8 @@ mod tests {
         assert_eq!(findings.examples(Promise::OncePerRequest), [] as [&str; 0]);
         oracle.on_forward(names[0], names[2], request);
         made(&mut oracle, &mut findings, 3);
-        let third = "n3 issued n3.1.1:1 for b/k at 0.003 s, although n2 had issued n2.1.1:1 for the same request itself";
+        let third = "n3 issued n3.1.1:1 for b/k at 0.003 s, although n2 had issued n2.1.1:1 for the same \
+             request itself";
         assert_eq!(findings.examples(Promise::OncePerRequest), [third]);
     }
 
@@ -299,9 +303,8 @@ mod tests {
         issue(&mut oracle, &mut findings, 1, 3, None);
         assert_eq!(
             findings.examples(Promise::OncePerRequest),
-            [
-                "n1 issued n1.1.1:3 for b/k at 0.003 s, although it had issued n1.1.1:2 for the same request at 0.002 s"
-            ]
+            ["n1 issued n1.1.1:3 for b/k at 0.003 s, although it had issued n1.1.1:2 for the same \
+                 request at 0.002 s"]
         );
     }
 

@@ -114,7 +114,8 @@ impl ReapedTombstones {
             let facts = found(ViolationKind::Returned, node, snapshot.at_ns).key(key).write(write);
             findings.add(Promise::NoResurrect, facts, || {
                 format!(
-                    "{write} of {key} reached {node} at {}: it had been deleted, and all nodes had reaped the tombstone",
+                    "{write} of {key} reached {node} at {}: it had been deleted, and all nodes had \
+                     reaped the tombstone",
                     seconds(snapshot.at_ns)
                 )
             });

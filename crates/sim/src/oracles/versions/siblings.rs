@@ -124,11 +124,11 @@ impl SiblingOracle {
                         .successor(newer_id);
                     findings.add(Promise::SiblingBound, facts, || {
                         let at = seconds(snapshot.at_ns);
-let old = old.dot;
-let newer = newer.dot;
+                        let old = old.dot;
+                        let newer = newer.dot;
                         format!(
-                            "{node} holds {old_id} ({old}) of {key} beside {newer_id} ({newer}) since {at}, although \
-                             the client that wrote {newer_id} had read {old_id}"
+                            "{node} holds {old_id} ({old}) of {key} beside {newer_id} ({newer}) \
+                            since {at}, although the client that wrote {newer_id} had read {old_id}"
                         )
                     });
                 }
@@ -175,10 +175,8 @@ mod tests {
     fn a_sibling_whose_client_had_seen_the_other_is_reported() {
         assert_eq!(
             check_siblings(false, false),
-            [
-                "n2 holds w1 (n1.1.1:1) of b/k beside w2 (n2.1.1:1) since 0.007 s, although the client that wrote \
-              w2 had read w1"
-            ]
+            ["n2 holds w1 (n1.1.1:1) of b/k beside w2 (n2.1.1:1) since 0.007 s, although the client that \
+              wrote w2 had read w1"]
         );
     }
 

@@ -154,29 +154,40 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            /// Removing all events about one subject does not change the numbers of other events on the same
-            /// link.
-            fn without_one_subject_the_others_keep_their_numbers(events: Vec<(u16, bool, u8)>, left_out: u8) -> bool {
-                let mut events: Vec<_> = events.into_iter().map(|(at, back, subject)| (at, back, subject % 4)).collect();
-                events.sort_by_key(|(at, ..)| *at);
-                let others = |(_, _, subject): &(u16, bool, u8)| *subject != left_out % 4;
-                let with = events.iter().zip(first_numbers(&events)).filter(|(event, _)| others(event)).map(|(_, number)| number);
-                let rest: Vec<_> = events.iter().filter(|event| others(event)).copied().collect();
-                with.eq(first_numbers(&rest))
-            }
-
-            fn events_of_earlier_intervals_do_not_matter(before: Vec<(u16, bool, u8)>, after: Vec<(u16, bool, u8)>) -> bool {
-                let sorted = |mut events: Vec<(u16, bool, u8)>, from: u16| {
-                    events.iter_mut().for_each(|(at, ..)| *at = from + *at % 10_000);
-                    events.sort_by_key(|(at, ..)| *at);
-                    events
-                };
-                let before = sorted(before, 0);
-    let after = sorted(after, 10_000);
-                let both = [&before[..], &after[..]].concat();
-                first_numbers(&both)[before.len()..] == first_numbers(&after)
-            }
+        /// Removing all events about one subject does not change the numbers of other events on the same
+        /// link.
+        fn without_one_subject_the_others_keep_their_numbers(
+            events: Vec<(u16, bool, u8)>,
+            left_out: u8,
+        ) -> bool {
+            let mut events: Vec<_> =
+                events.into_iter().map(|(at, back, subject)| (at, back, subject % 4)).collect();
+            events.sort_by_key(|(at, ..)| *at);
+            let others = |(_, _, subject): &(u16, bool, u8)| *subject != left_out % 4;
+            let with = events
+                .iter()
+                .zip(first_numbers(&events))
+                .filter(|(event, _)| others(event))
+                .map(|(_, number)| number);
+            let rest: Vec<_> = events.iter().filter(|event| others(event)).copied().collect();
+            with.eq(first_numbers(&rest))
         }
+
+        fn events_of_earlier_intervals_do_not_matter(
+            before: Vec<(u16, bool, u8)>,
+            after: Vec<(u16, bool, u8)>,
+        ) -> bool {
+            let sorted = |mut events: Vec<(u16, bool, u8)>, from: u16| {
+                events.iter_mut().for_each(|(at, ..)| *at = from + *at % 10_000);
+                events.sort_by_key(|(at, ..)| *at);
+                events
+            };
+            let before = sorted(before, 0);
+            let after = sorted(after, 10_000);
+            let both = [&before[..], &after[..]].concat();
+            first_numbers(&both)[before.len()..] == first_numbers(&after)
+        }
+    }
 
     #[test]
     fn equal_events_get_different_numbers() {

@@ -115,23 +115,25 @@ mod tests {
     use std::collections::BTreeSet;
 
     cartwheel_laws::laws! {
-            /// Each step schedules an event, and some also pop one.
-            fn events_leave_by_time_and_then_in_the_order_of_their_arrival(steps: Vec<(u8, u8)>) -> bool {
-                let mut queue = Queue::new();
-    let mut model = BTreeSet::new();
-    let mut now = 0;
-                for (number, (delay, choice)) in steps.into_iter().enumerate() {
-                    let at = now + u64::from(delay % 8) * SOON_NS / 4;
-                    queue.push(at, number);
-                    model.insert((at, number));
-                    if choice % 4 == 0 && let Some((at, number)) = model.pop_first() {
-                        assert_eq!((queue.next_time(), queue.pop()), (Some(at), Some(number)));
-                        now = at;
-                    }
+        /// Each step schedules an event, and some also pop one.
+        fn events_leave_by_time_and_then_in_the_order_of_their_arrival(steps: Vec<(u8, u8)>) -> bool {
+            let mut queue = Queue::new();
+            let mut model = BTreeSet::new();
+            let mut now = 0;
+            for (number, (delay, choice)) in steps.into_iter().enumerate() {
+                let at = now + u64::from(delay % 8) * SOON_NS / 4;
+                queue.push(at, number);
+                model.insert((at, number));
+                if choice % 4 == 0
+                    && let Some((at, number)) = model.pop_first()
+                {
+                    assert_eq!((queue.next_time(), queue.pop()), (Some(at), Some(number)));
+                    now = at;
                 }
-                queue.iter().count() == model.len()
-                    && std::iter::from_fn(|| queue.next_time().zip(queue.pop())).eq(model)
-                    && queue.is_empty()
             }
+            queue.iter().count() == model.len()
+                && std::iter::from_fn(|| queue.next_time().zip(queue.pop())).eq(model)
+                && queue.is_empty()
         }
+    }
 }

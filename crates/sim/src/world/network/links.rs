@@ -127,15 +127,13 @@ pub struct Turn {
     pub(crate) due_ns: u64,
 }
 
-/// One direction of a simulated TCP connection.
-///
 /// A write arrives in pieces that are at least this large, and at least `PIECE_NS` apart.
 const PACKET_BYTES: u64 = 1_448;
 const PIECE_NS: u64 = 1_000_000;
 /// How many times the retransmission timeout can double.
 const DOUBLINGS_MAX: u32 = 4;
 
-/// The bytes in flight, which arrive in the order in which they were written.
+/// One direction of a TCP connection: the bytes in flight, which arrive in the order in which they were written.
 #[derive(Debug, Default)]
 pub(crate) struct Pipe {
     /// Each piece, with its earliest arrival time.

@@ -100,7 +100,8 @@ impl Reader {
                 let columns = self.names.len();
                 let separator = char::from(self.separator);
                 return Err(format!(
-                    "the row has {cells} cells, but the header has {columns}; a cell that contains {separator:?} needs quotes"
+                    "the row has {cells} cells, but the header has {columns}; a cell that contains \
+                     {separator:?} needs quotes"
                 ));
             }
             return Ok(true);

@@ -74,7 +74,10 @@ impl Reader {
         for &column in columns.iter().filter(|column| **column < self.cursors.len()) {
             let name = &self.names[column];
             let selected = self.describe(column).ok_or_else(|| {
-                format!("the type of column `{name}` cannot be read; allowed: numbers, text, booleans, timestamps, durations")
+                format!(
+                    "the type of column `{name}` cannot be read; allowed: numbers, text, booleans, \
+                     timestamps, durations"
+                )
             })?;
             for group in self.file.metadata().row_groups() {
                 let codec = group.columns().get(selected.leaf).map(|chunk| chunk.compression_codec());

@@ -60,9 +60,12 @@ impl Clock {
             Some(ns) if is_absolute => ns - START_NS_MAX..ns + RUN_NS_MAX,
             Some(..START_NS_MAX) => 0..RUN_NS_MAX,
             _ => {
-                return Err("the first time is ambiguous; allowed: less than 6 hours since the start of the run, a time since 1970, \
-                            or a date; numbers are seconds unless the column has a name such as time_ms"
-                    .into());
+                return Err(
+                    "the first time is ambiguous; allowed: less than 6 hours since the start of the run, \
+                     a time since 1970, or a date; numbers are seconds unless the column has a name such \
+                     as time_ms"
+                        .into(),
+                );
             }
         };
         Ok(Self { first, unit, is_absolute, allowed_ns })

@@ -242,7 +242,8 @@ mod tests {
             let sent = states_sent(&homes);
             let distinct: BTreeSet<Digest> = sent.iter().copied().collect();
             let available = homes.iter().filter(|(_, is_slow)| !is_slow);
-            distinct == available.map(|(state, _)| Digest(u128::from(state % 3))).collect() && distinct.len() == sent.len()
+            distinct == available.map(|(state, _)| Digest(u128::from(state % 3))).collect()
+                && distinct.len() == sent.len()
         }
 
         fn nothing_is_requested_while_the_first_state_may_arrive(digests: Vec<u8>) -> bool {

@@ -74,47 +74,51 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            /// The result depends neither on the page boundaries nor on the order in which the pages arrive.
-            fn the_merged_list_is_sorted_and_has_no_duplicates(answers: Vec<Vec<u16>>, sizes: Vec<u8>, most: u8) -> bool {
-                let sets: Vec<BTreeSet<Entry>> =
-                    answers.iter().map(|answer| answer.iter().copied().map(entry).collect()).collect();
-                let all: BTreeSet<Entry> = sets.iter().flatten().cloned().collect();
-                let mut turns = sizes.iter().cycle();
-                let mut size = || usize::from(turns.next().copied().unwrap_or(1) % 5);
-                let mut sources = Vec::new();
-    let mut coming = Vec::new();
-                for set in sets {
-                    let mut rest: Vec<Entry> = set.into_iter().collect();
-    let mut pages = VecDeque::new();
-                    while !rest.is_empty() {
-                        // Some of the pages are empty.
-                        let page = rest.drain(..size().min(rest.len())).collect();
-                        pages.push_back(page);
-                        if pages.len() > 1_000 {
-                            pages.push_back(core::mem::take(&mut rest));
-                        }
+        /// The result depends neither on the page boundaries nor on the order in which the pages arrive.
+        fn the_merged_list_is_sorted_and_has_no_duplicates(
+            answers: Vec<Vec<u16>>,
+            sizes: Vec<u8>,
+            most: u8,
+        ) -> bool {
+            let sets: Vec<BTreeSet<Entry>> =
+                answers.iter().map(|answer| answer.iter().copied().map(entry).collect()).collect();
+            let all: BTreeSet<Entry> = sets.iter().flatten().cloned().collect();
+            let mut turns = sizes.iter().cycle();
+            let mut size = || usize::from(turns.next().copied().unwrap_or(1) % 5);
+            let mut sources = Vec::new();
+            let mut coming = Vec::new();
+            for set in sets {
+                let mut rest: Vec<Entry> = set.into_iter().collect();
+                let mut pages = VecDeque::new();
+                while !rest.is_empty() {
+                    // Some of the pages are empty.
+                    let page = rest.drain(..size().min(rest.len())).collect();
+                    pages.push_back(page);
+                    if pages.len() > 1_000 {
+                        pages.push_back(core::mem::take(&mut rest));
                     }
-                    sources.push(Source { entries: VecDeque::new(), is_open: !pages.is_empty() });
-                    coming.push(pages);
                 }
-                let mut got = Vec::new();
-    let mut last = None;
-    let mut part = PartBuilder::default();
-                let most = 1 + usize::from(most);
-                loop {
-                    part.take(&mut sources.iter_mut().collect::<Vec<_>>(), &mut last, most);
-                    if part.is_full(most) {
-                        got.extend(part.finish());
-                        continue;
-                    }
-                    let Some(waiting) = sources.iter().position(Source::needs_page) else { break };
-                    sources[waiting].entries.extend(coming[waiting].pop_front().unwrap_or_default());
-                    sources[waiting].is_open = !coming[waiting].is_empty();
-                }
-                got.extend(part.finish());
-                got == all.into_iter().collect::<Vec<_>>()
+                sources.push(Source { entries: VecDeque::new(), is_open: !pages.is_empty() });
+                coming.push(pages);
             }
+            let mut got = Vec::new();
+            let mut last = None;
+            let mut part = PartBuilder::default();
+            let most = 1 + usize::from(most);
+            loop {
+                part.take(&mut sources.iter_mut().collect::<Vec<_>>(), &mut last, most);
+                if part.is_full(most) {
+                    got.extend(part.finish());
+                    continue;
+                }
+                let Some(waiting) = sources.iter().position(Source::needs_page) else { break };
+                sources[waiting].entries.extend(coming[waiting].pop_front().unwrap_or_default());
+                sources[waiting].is_open = !coming[waiting].is_empty();
+            }
+            got.extend(part.finish());
+            got == all.into_iter().collect::<Vec<_>>()
         }
+    }
 
     #[test]
     fn the_size_of_a_part_is_limited() {

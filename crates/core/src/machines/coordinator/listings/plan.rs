@@ -91,50 +91,54 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-            /// If a partition has no available home, the plan fails with that partition.
-            fn every_partition_is_assigned_to_one_home(count: u64, n: u8, me: u64, down: Vec<u64>) -> bool {
-                let count = 1 + count % 12;
-    let n = 1 + n % 5;
-                let down: BTreeSet<NodeId> = down.into_iter().map(|node| NodeId(1 + node % count)).collect();
-                let ring = Ring::new(&nodes(count), 64, n).unwrap();
-                let homes = |partition| ring.partition_preference_list(partition, n).homes().to_vec();
-                let is_down = |partition| homes(partition).iter().all(|home| down.contains(home));
-                match cover(count, n, 1 + me % count, &down) {
-                    Err(UncoveredPartition(partition)) => is_down(partition),
-                    Ok(plan) => {
-                        let mut asked: Vec<Partition> =
-                            plan.iter().flat_map(|one| one.partitions.clone()).collect();
-                        asked.sort_unstable();
-                        let of_homes = plan.iter().all(|Assignment { node, partitions }| {
-                            !partitions.is_empty()
-                                && !down.contains(node)
-                                && partitions.is_sorted()
-                                && partitions.iter().all(|partition| homes(*partition).contains(node))
-                        });
-                        let distinct: BTreeSet<NodeId> = plan.iter().map(|one| one.node).collect();
-                        of_homes
-                            && distinct.len() == plan.len()
-                            && asked == (0..64).map(Partition).collect::<Vec<_>>()
-                    }
-                }
-            }
-
-            /// Each node gets at least one partition that no earlier node holds. So there are never more
-            /// nodes than partitions.
-            fn every_node_gets_at_least_one_partition(wanted: Vec<u32>, holds: Vec<(u64, u32)>) -> bool {
-                let wanted: BTreeSet<Partition> = wanted.into_iter().map(|index| Partition(index % 32)).collect();
-                let wanted: Vec<Partition> = wanted.into_iter().collect();
-                let homes = |partition: Partition| {
-                    let of = holds.iter().filter(|(_, index)| index % 32 == partition.0);
-                    let of: BTreeSet<NodeId> = of.map(|(node, _)| NodeId(node % 9)).collect();
-                    of
-                };
-                match plan(&wanted, NodeId(0), homes) {
-                    Err(UncoveredPartition(partition)) => wanted.contains(&partition) && homes(partition).is_empty(),
-                    Ok(plan) => plan.len() <= wanted.len().min(9) && plan.iter().all(|one| !one.partitions.is_empty()),
+        /// If a partition has no available home, the plan fails with that partition.
+        fn every_partition_is_assigned_to_one_home(count: u64, n: u8, me: u64, down: Vec<u64>) -> bool {
+            let count = 1 + count % 12;
+            let n = 1 + n % 5;
+            let down: BTreeSet<NodeId> = down.into_iter().map(|node| NodeId(1 + node % count)).collect();
+            let ring = Ring::new(&nodes(count), 64, n).unwrap();
+            let homes = |partition| ring.partition_preference_list(partition, n).homes().to_vec();
+            let is_down = |partition| homes(partition).iter().all(|home| down.contains(home));
+            match cover(count, n, 1 + me % count, &down) {
+                Err(UncoveredPartition(partition)) => is_down(partition),
+                Ok(plan) => {
+                    let mut asked: Vec<Partition> =
+                        plan.iter().flat_map(|one| one.partitions.clone()).collect();
+                    asked.sort_unstable();
+                    let of_homes = plan.iter().all(|Assignment { node, partitions }| {
+                        !partitions.is_empty()
+                            && !down.contains(node)
+                            && partitions.is_sorted()
+                            && partitions.iter().all(|partition| homes(*partition).contains(node))
+                    });
+                    let distinct: BTreeSet<NodeId> = plan.iter().map(|one| one.node).collect();
+                    of_homes
+                        && distinct.len() == plan.len()
+                        && asked == (0..64).map(Partition).collect::<Vec<_>>()
                 }
             }
         }
+
+        /// Each node gets at least one partition that no earlier node holds. So there are never more
+        /// nodes than partitions.
+        fn every_node_gets_at_least_one_partition(wanted: Vec<u32>, holds: Vec<(u64, u32)>) -> bool {
+            let wanted: BTreeSet<Partition> = wanted.into_iter().map(|index| Partition(index % 32)).collect();
+            let wanted: Vec<Partition> = wanted.into_iter().collect();
+            let homes = |partition: Partition| {
+                let of = holds.iter().filter(|(_, index)| index % 32 == partition.0);
+                let of: BTreeSet<NodeId> = of.map(|(node, _)| NodeId(node % 9)).collect();
+                of
+            };
+            match plan(&wanted, NodeId(0), homes) {
+                Err(UncoveredPartition(partition)) => {
+                    wanted.contains(&partition) && homes(partition).is_empty()
+                }
+                Ok(plan) => {
+                    plan.len() <= wanted.len().min(9) && plan.iter().all(|one| !one.partitions.is_empty())
+                }
+            }
+        }
+    }
 
     #[test]
     fn the_plan_uses_few_nodes() {

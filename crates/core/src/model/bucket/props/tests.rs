@@ -71,17 +71,16 @@ fn merged(a: &Cluster, b: &Cluster) -> Cluster {
 }
 
 cartwheel_laws::laws! {
-    fn merging_keeps_the_complete_properties_of_one_side(
-        steps: Vec<(bool, u8, Option<Props>)>
-    ) -> bool {
+    fn merging_keeps_the_complete_properties_of_one_side(steps: Vec<(bool, u8, Option<Props>)>) -> bool {
         let [a, b] = two_sides(&steps);
         let both = merged(&a, &b);
         both == merged(&b, &a)
             && both.digest() == merged(&b, &a).digest()
             && merged(&both, &a) == both
-            && both.props.iter().all(|(bucket, left)| {
-                [&a, &b].into_iter().any(|side| side.props.get(bucket) == Some(left))
-            })
+            && both
+                .props
+                .iter()
+                .all(|(bucket, left)| [&a, &b].into_iter().any(|side| side.props.get(bucket) == Some(left)))
     }
 
     fn a_later_change_wins_on_all_nodes(steps: Vec<(bool, u8, Option<Props>)>, props: Props) -> bool {
@@ -102,7 +101,8 @@ cartwheel_laws::laws! {
         let n = request.map(|n| 1 + n % effective_props.n);
         let fits = |needs: Needs| needs.total >= 1 && needs.total <= needs.n && needs.homes <= needs.n;
         Needs::of_read(&ReadOptions { n, ..ReadOptions::default() }, &effective_props).is_ok_and(fits)
-            && Needs::of_write(&WriteOptions { n, ..WriteOptions::default() }, &effective_props).is_ok_and(fits)
+            && Needs::of_write(&WriteOptions { n, ..WriteOptions::default() }, &effective_props)
+                .is_ok_and(fits)
     }
 
     fn digests_differ_exactly_if_properties_differ(a: Props, b: Props) -> bool {

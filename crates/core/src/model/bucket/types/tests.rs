@@ -96,7 +96,8 @@ cartwheel_laws::laws! {
         let both = merge(&a, &b);
         (0..3).all(|name: u8| {
             let name = [name];
-            let left = |side: &Cluster| side.types.get(&name[..]).map(|bucket_type| bucket_type.props.clone());
+            let left =
+                |side: &Cluster| side.types.get(&name[..]).map(|bucket_type| bucket_type.props.clone());
             both.has_type(&name) == (a.has_type(&name) || b.has_type(&name))
                 && [left(&a), left(&b)].contains(&left(&both))
         })
@@ -125,7 +126,10 @@ cartwheel_laws::laws! {
             run_step(&mut side, NodeId(1), vec![name % 3], step);
         }
         (0..3).all(|name: u8| {
-            let effective_props = side.effective_props_of(&bucket(&[name]), &EffectiveProps { policy: Policy::OneValue, ..defaults() });
+            let effective_props = side.effective_props_of(
+                &bucket(&[name]),
+                &EffectiveProps { policy: Policy::OneValue, ..defaults() },
+            );
             effective_props.datatype.is_none() || effective_props.policy == Policy::KeepSiblings
         })
     }
@@ -149,7 +153,9 @@ cartwheel_laws::laws! {
     fn digests_differ_exactly_if_types_or_entries_differ(a: History, b: History) -> bool {
         let [a, b] = [a, b].map(|history| {
             let mut side = cluster();
-            history.into_iter().for_each(|(_, name, step)| run_step(&mut side, NodeId(1), vec![name % 3], step));
+            history
+                .into_iter()
+                .for_each(|(_, name, step)| run_step(&mut side, NodeId(1), vec![name % 3], step));
             side
         });
         (a.digest() == b.digest()) == (a == b)

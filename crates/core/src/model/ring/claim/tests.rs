@@ -121,7 +121,8 @@ cartwheel_laws::laws! {
     fn homes_are_distinct_nodes_in_as_many_zones_as_possible(history: History) -> bool {
         history.all(|nodes, _, homes| {
             let zones: BTreeMap<NodeId, u64> = nodes.iter().map(|node| (node.node, node.zone)).collect();
-            let zones_of = |homes: &[NodeId]| homes.iter().map(|home| zones[home]).collect::<BTreeSet<_>>().len();
+            let zones_of =
+                |homes: &[NodeId]| homes.iter().map(|home| zones[home]).collect::<BTreeSet<_>>().len();
             let all: Vec<NodeId> = zones.keys().copied().collect();
             let n = usize::from(history.n).min(nodes.len());
             homes.len() == history.partitions as usize * n
@@ -149,22 +150,31 @@ cartwheel_laws::laws! {
         history.with_equal_shares().all(|_, before, after| {
             let n = after.len() / history.partitions as usize;
             let mut homes = before.chunks(n).zip(after.chunks(n));
-            before.len() != after.len() || homes.all(|(before, after)| before == after || kept(before) != kept(after))
+            before.len() != after.len()
+                || homes.all(|(before, after)| before == after || kept(before) != kept(after))
         })
     }
 
-    fn a_node_that_joins_equal_nodes_takes_its_share_and_nothing_else_moves(nodes: u8, bits: u8, n: u8) -> bool {
+    fn a_node_that_joins_equal_nodes_takes_its_share_and_nothing_else_moves(
+        nodes: u8,
+        bits: u8,
+        n: u8,
+    ) -> bool {
         let nodes = u64::from(nodes % 12) + 1;
-let partitions = 8 << (bits % 5);
-let n = n % 4 + 1;
+        let partitions = 8 << (bits % 5);
+        let n = n % 4 + 1;
         let before = claim_homes(&[], &equal_nodes(0..nodes), partitions, n);
         let after = claim_homes(&before, &equal_nodes(0..=nodes), partitions, n);
-        let has_share = counts(&equal_nodes([nodes]), &after)[0].abs_diff(after.len() / (nodes as usize + 1)) <= 1;
+        let has_share =
+            counts(&equal_nodes([nodes]), &after)[0].abs_diff(after.len() / (nodes as usize + 1)) <= 1;
         let homes_each = |homes: &[NodeId]| homes.len() / partitions as usize;
         let before = before.chunks(homes_each(&before));
-let after = after.chunks(homes_each(&after));
+        let after = after.chunks(homes_each(&after));
         let mut homes = before.zip(after);
-        has_share && homes.all(|(before, after)| after.iter().all(|home| *home == NodeId(nodes) || before.contains(home)))
+        has_share
+            && homes.all(|(before, after)| {
+                after.iter().all(|home| *home == NodeId(nodes) || before.contains(home))
+            })
     }
 }
 

@@ -77,7 +77,9 @@ fn merged(states: [&Siblings; 3]) -> Siblings {
 cartwheel_laws::laws! {
     fn the_order_of_merges_does_not_matter(steps: Vec<(u8, u8, u8)>) -> bool {
         let ([a, b, c], _) = play(steps);
-        [[&b, &c, &a], [&c, &a, &b], [&c, &b, &a]].into_iter().all(|order| merged(order).is_same_set(&merged([&a, &b, &c])))
+        [[&b, &c, &a], [&c, &a, &b], [&c, &b, &a]]
+            .into_iter()
+            .all(|order| merged(order).is_same_set(&merged([&a, &b, &c])))
     }
 
     fn no_write_is_lost_and_none_is_left_twice(steps: Vec<(u8, u8, u8)>) -> bool {

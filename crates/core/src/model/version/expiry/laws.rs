@@ -111,16 +111,19 @@ cartwheel_laws::laws! {
     fn only_expired_values_change_and_they_keep_their_dots_and_histories(steps: Steps, now: u8) -> bool {
         let now = WallTime(u64::from(now % 40));
         let state = History::of_plain_values(steps, Policy::KeepSiblings).read(WallTime(0));
-        let expected = state.versions().iter().cloned().map(|version| if version.expiry.0 <= now {
-Version { value: Value::Tombstone, ..version }
-} else {
-version
-});
-        expected.eq(state.expired(now).versions().iter().cloned()) && !state.expired(now).next_expiry().is_due(now)
+        let expected = state.versions().iter().cloned().map(|version| {
+            if version.expiry.0 <= now { Version { value: Value::Tombstone, ..version } } else { version }
+        });
+        expected.eq(state.expired(now).versions().iter().cloned())
+            && !state.expired(now).next_expiry().is_due(now)
     }
 
     /// So a write that the expired one had not seen survives, and one that it had replaced does not return.
-    fn it_does_not_matter_whether_a_replica_expires_before_or_after_a_merge(steps: Steps, now: u8, policy: u8) -> bool {
+    fn it_does_not_matter_whether_a_replica_expires_before_or_after_a_merge(
+        steps: Steps,
+        now: u8,
+        policy: u8,
+    ) -> bool {
         let policy = [Policy::KeepSiblings, Policy::OneValue, Policy::LastWriteWins][usize::from(policy % 3)];
         let [a, b, _] = History::of_plain_values(steps, policy).records.map(|record| record.siblings);
         let now = WallTime(u64::from(now % 40));
@@ -129,10 +132,14 @@ version
         befores.iter().all(|before| before.expired(now).is_same_set(&after))
     }
 
-    fn an_expired_value_does_not_return_and_repairs_notice_a_copy_that_still_has_it(steps: Steps, now: u8) -> bool {
+    fn an_expired_value_does_not_return_and_repairs_notice_a_copy_that_still_has_it(
+        steps: Steps,
+        now: u8,
+    ) -> bool {
         let state = History::of_plain_values(steps, Policy::KeepSiblings).read(WallTime(0));
         let expired = state.expired(WallTime(u64::from(now % 40)));
-        let merged = [state.merge(&expired, Policy::KeepSiblings), expired.merge(&state, Policy::KeepSiblings)];
+        let merged =
+            [state.merge(&expired, Policy::KeepSiblings), expired.merge(&state, Policy::KeepSiblings)];
         merged == [expired.clone(), expired.clone()]
             && (state.digest() == expired.digest()) == (state == expired)
             && state.is_same_set(&expired) == (state == expired)
@@ -145,7 +152,8 @@ version
     }
 
     fn a_set_keeps_each_element_for_its_ttl_and_expires_with_its_last_change(steps: Steps) -> bool {
-        let history = History::of_changes(steps, |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] }));
+        let history =
+            History::of_changes(steps, |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] }));
         let value = MergedValue::of_any(&history.read(history.now));
         let has = |step| {
             value.iter().any(|value| matches!(value.state(), State::Set(set) if set.elements().any(|element| *element == name(step))))
@@ -163,10 +171,14 @@ version
     }
 
     fn a_write_without_a_context_replaces_no_live_value(steps: Steps) -> bool {
-        let blind = steps.into_iter().map(|(choice, at, random)| (if choice % 5 == 3 { 4 } else { choice }, at, random));
+        let blind = steps
+            .into_iter()
+            .map(|(choice, at, random)| (if choice % 5 == 3 { 4 } else { choice }, at, random));
         let history = History::of_plain_values(blind.collect(), Policy::KeepSiblings);
         let state = history.read(history.now);
-        history.unexpired().all(|step| state.versions().iter().any(|version| version.value == Value::Data(name(step))))
+        history
+            .unexpired()
+            .all(|step| state.versions().iter().any(|version| version.value == Value::Data(name(step))))
     }
 
     /// Each increment has its own two bits, so the sum shows how often it was counted.

@@ -77,8 +77,9 @@ fn check_fit(plan: &PlanReport) -> Result<(), AdminError> {
         return Ok(());
     }
     let message = format!(
-        "the data will not fit on the disks of {}; stage more nodes or different weights, free up space, or `clear` the plan; with \
-         `cluster commit --force`, the change starts but stalls once these disks are full",
+        "the data will not fit on the disks of {}; stage more nodes or different weights, free up space, \
+         or `clear` the plan; with `cluster commit --force`, the change starts but stalls once these \
+         disks are full",
         names.join(", ")
     );
     Err(AdminError::new("no_room", message))

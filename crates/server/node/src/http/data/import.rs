@@ -99,7 +99,8 @@ fn report(key: &Key, outcome: Outcome) -> ImportOutcome {
         Outcome::Undeleted => ImportOutcome::Undeleted,
         Outcome::Expired => ImportOutcome::Expired,
         Outcome::SiblingsNotKept(count) => ImportOutcome::Refused(format!(
-            "{key} has {count} siblings, but its bucket here would keep one; set allow_mult and not last_write_wins"
+            "{key} has {count} siblings, but its bucket here would keep one; set allow_mult and not \
+             last_write_wins"
         )),
         Outcome::TooManySiblings(total) => ImportOutcome::Refused(format!(
             "{key} would have {total} siblings, but the limit is {SIBLINGS_MAX}; resolve them here"

@@ -149,7 +149,8 @@ cartwheel_laws::laws! {
             let swept = range(swept);
             let bounds = (Bound::Included(bytes(swept.start)), Bound::Excluded(bytes(swept.end)));
             let sweep = database.sweep_with(Keyspace::Hints, bounds, filter);
-            let visible = model.range(swept).filter(|(_, expiry)| !(filter.expiry)(&[**expiry]).is_due(filter.now));
+            let visible =
+                model.range(swept).filter(|(_, expiry)| !(filter.expiry)(&[**expiry]).is_due(filter.now));
             let expected: Vec<u32> = visible.map(|(key, _)| *key).collect();
             write(&database, [added.into()], Some(&Slice::from([u8::MAX])));
             model.insert(added.into(), u8::MAX);

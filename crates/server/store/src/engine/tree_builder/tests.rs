@@ -31,17 +31,23 @@ fn hashes(engine: &Engine) -> Vec<Vec<TreeHash>> {
 
 cartwheel_laws::laws! {
     /// The result must not depend on commits between steps, or on trees being discarded along the way.
-    fn trees_built_in_the_background_equal_trees_built_at_once(earlier: Vec<Commit>, later: Vec<Commit>, discarded: Vec<u8>) -> bool {
+    fn trees_built_in_the_background_equal_trees_built_at_once(
+        earlier: Vec<Commit>,
+        later: Vec<Commit>,
+        discarded: Vec<u8>,
+    ) -> bool {
         let (_dir, opened) = new_store(memory_directory());
         let engine = &opened.engine;
         commit_all(engine, &earlier, |_| ());
         engine.create_trees(PARTITIONS);
         let trees = engine.trees.get().expect("the trees were just created");
         let mut builder = TreeBuilder::default();
-let mut discarded = discarded.into_iter();
+        let mut discarded = discarded.into_iter();
         commit_all(engine, &later, |steps| {
             builder.step(engine, steps).expect("readable");
-            if steps == 0 && let Some(partition) = discarded.next() {
+            if steps == 0
+                && let Some(partition) = discarded.next()
+            {
                 trees.discard(Partition(u32::from(partition) % PARTITIONS));
             }
         });
@@ -49,21 +55,28 @@ let mut discarded = discarded.into_iter();
         let built_in_background = hashes(engine);
         (0..PARTITIONS).for_each(|partition| trees.discard(Partition(partition)));
         assert_eq!(engine.trees_missing(), PARTITIONS as usize);
-        assert!(engine.tree_hashes(Partition(0), &[TreeNode::ROOT]).is_err(), "an incomplete tree returns no hash");
+        assert!(
+            engine.tree_hashes(Partition(0), &[TreeNode::ROOT]).is_err(),
+            "an incomplete tree returns no hash"
+        );
         assert!(!TreeBuilder::default().step(engine, usize::MAX).expect("readable"));
         built_in_background == hashes(engine)
     }
 
-    fn the_same_partitions_are_occupied_before_and_after_their_trees_are_built(commits: Vec<Commit>, steps: u8) -> bool {
+    fn the_same_partitions_are_occupied_before_and_after_their_trees_are_built(
+        commits: Vec<Commit>,
+        steps: u8,
+    ) -> bool {
         let (_dir, opened) = new_store(memory_directory());
         let engine = &opened.engine;
-let commits = &commits[..commits.len().min(8)];
+        let commits = &commits[..commits.len().min(8)];
         engine.create_trees(PARTITIONS);
         let mut builder = TreeBuilder::default();
         builder.step(engine, (steps % 12).into()).expect("readable");
         commit_all(engine, commits, |_| ());
         let stored: Vec<_> = (0..16).map(key).filter(|key| engine.read(key) != Ok(None)).collect();
-        let has_records = |partition: &Partition| stored.iter().any(|key| key.token().partition(PARTITIONS) == *partition);
+        let has_records =
+            |partition: &Partition| stored.iter().any(|key| key.token().partition(PARTITIONS) == *partition);
         let expected = Ok((0..PARTITIONS).map(Partition).filter(has_records).collect());
         let before = engine.occupied();
         while builder.step(engine, 1).expect("readable") {}

@@ -13,9 +13,7 @@ use crate::writer::{Promises, program};
 
 /// All system calls that can change a directory. The test fails if one occurs that the code below does not
 /// handle.
-const CALLS: &str = "trace=openat,open,creat,lseek,write,writev,pwrite64,pwritev,pwritev2,fsync,fdatasync,sync_file_range,rename,renameat,\
-                     renameat2,unlink,unlinkat,rmdir,mkdir,mkdirat,ftruncate,truncate,fallocate,link,linkat,symlink,symlinkat,\
-                     copy_file_range,sendfile,splice,dup,dup2,dup3,exit_group";
+const CALLS: &str = "trace=openat,open,creat,lseek,write,writev,pwrite64,pwritev,pwritev2,fsync,fdatasync,sync_file_range,rename,renameat,renameat2,unlink,unlinkat,rmdir,mkdir,mkdirat,ftruncate,truncate,fallocate,link,linkat,symlink,symlinkat,copy_file_range,sendfile,splice,dup,dup2,dup3,exit_group";
 
 enum Event {
     Changed(Change),

@@ -74,7 +74,10 @@ impl Oracle {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).write(write);
             self.findings.add_missing(Promise::Overlap, key, Missing::Write(write), facts, || {
                 let at = seconds(snapshot.at_ns);
-                format!("{node} had fetched its lost copy of {key} at {at}, but lacks {write}, which another home has")
+                format!(
+                    "{node} had fetched its lost copy of {key} at {at}, but lacks {write}, which \
+                     another home has"
+                )
             });
         }
         // An in-flight get may already have asked the node.
