@@ -44,11 +44,11 @@ pub use self::faults::released::{DiskDamage, Stall, Trigger};
 pub use self::promise::released::Promise;
 #[doc(hidden)]
 pub use crate::compat::faults::{Fault, FaultKind, NemesisSpec};
+#[doc(hidden)]
 pub use crate::compat::former_names::Deed;
 #[doc(hidden)]
 pub use crate::compat::scenario::ExpectSpec;
 pub use crate::compat::scenario::{Scenario, ScenarioFile};
-pub use crate::streams::Chance;
 
 #[doc(hidden)]
 pub use self::origin::Origin;

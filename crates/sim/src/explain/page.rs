@@ -17,14 +17,14 @@ use crate::scenario::file::Scenario;
 use crate::trace::Recording;
 
 #[doc(hidden)]
+pub use self::data::json as events_json;
+#[doc(hidden)]
 pub use self::head::Badge;
 pub use self::head::PageHead;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use crate::compat::former_names::{Head, write_under};
 pub use crate::compat::trace::{write, write_with_cause};
-#[doc(hidden)]
-pub use serde_json::json as events_json;
 
 const PAGE: &str = include_str!("web/index.html");
 const STYLE: &str = concat!(include_str!("web/style.css"), include_str!("web/ring.css"));

@@ -12,7 +12,7 @@ use crate::util::growing_enum;
 growing_enum! {
     /// An invariant that an oracle checks. See `docs/lab/promises.md` for the definitions.
     ///
-    /// Verdicts for newer invariants are in [`Report::oracles`].
+    /// Verdicts for newer invariants are in [`Report::oracles`](crate::Report::oracles).
     #[derive(VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
     pub enum Promise {
         /// No dot is issued twice.

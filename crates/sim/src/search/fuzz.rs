@@ -155,7 +155,7 @@ impl Fuzzer {
         progress: impl Fn(&Report) -> bool + Sync,
     ) {
         parallel::map(self.threads, self.until_stopped(seeds), |seed| {
-            _ = self.run_seed(seed, &run, &progress)
+            _ = self.run_seed(seed, &run, &progress);
         });
     }
 

@@ -145,7 +145,7 @@ impl<'a> Inquiry<'a> {
                     "{wrote}, and so replaced that value. Its first read had returned {}, but it sent the \
                  context of a later read",
                     answer_in_words(first)
-                ))
+                ));
             }
             [.., last] if last.siblings.versions().len() > 1 => {
                 finding.sentences.push(format!(

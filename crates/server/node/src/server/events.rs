@@ -88,7 +88,7 @@ impl EventLog {
                     "other members lack data too, or keys have only one home, so this node \
                     keeps its old or damaged data, and fetches the rest. Keys that were deleted since \
                     may return"
-                )
+                );
             }
             Event::MetadataChanged => tracing::info!("users and grants of the cluster changed"),
             Event::LastWriteWins { bucket } => {

@@ -5,14 +5,12 @@
 //! failure, so it takes more failing seeds to blame it. The number of runs depends only on the event count of
 //! the failing run, so every machine gives the same answer.
 
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use super::Cause;
 use crate::scenario::Span;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::trace::fault_name::fault_name;
+use crate::util::parallel;
 use crate::util::words::{and, plural, seconds};
 
 /// The approximate event budget for all runs together, unless the user sets the number of seeds.
@@ -219,22 +217,19 @@ impl Suspects<'_> {
     /// Counts the failures of each variant. `seeds` are offsets from the failing run's seed. An invalid
     /// variant counts as failing, so that the fault it lacks is not blamed.
     fn failures(&self, variants: &[Scenario], seeds: std::ops::Range<u64>) -> Option<Vec<u64>> {
-        let jobs = Mutex::new(seeds.flat_map(|seed| (0..variants.len()).map(move |variant| (seed, variant))));
-        let sums: Vec<AtomicU64> = variants.iter().map(|_| AtomicU64::new(0)).collect();
-        let next = || jobs.lock().expect("no thread has panicked with the lock").next();
-        let work = || {
-            for (seed, index) in std::iter::from_fn(next).take_while(|_| (self.effort.may_continue)()) {
-                let variant = &variants[index];
-                let seed = self.scenario.seed.unwrap_or(1).wrapping_add(seed);
-                let is_invalid = variant.check().is_err() && self.scenario.check().is_ok();
-                sums[index].fetch_add((is_invalid || (self.fails)(variant, seed)).into(), Ordering::Relaxed);
-            }
-        };
-        std::thread::scope(|scope| {
-            (1..self.effort.threads).for_each(|_| _ = scope.spawn(work));
-            work();
+        let jobs = seeds.flat_map(|seed| (0..variants.len()).map(move |index| (seed, index)));
+        let jobs = jobs.take_while(|_| (self.effort.may_continue)());
+        let results = parallel::map(self.effort.threads, jobs, |(seed, index)| {
+            let variant = &variants[index];
+            let seed = self.scenario.seed.unwrap_or(1).wrapping_add(seed);
+            let is_invalid = variant.check().is_err() && self.scenario.check().is_ok();
+            (index, is_invalid || (self.fails)(variant, seed))
         });
-        (self.effort.may_continue)().then(|| sums.into_iter().map(AtomicU64::into_inner).collect())
+        let mut sums = vec![0; variants.len()];
+        for (index, has_failed) in results {
+            sums[index] += u64::from(has_failed);
+        }
+        (self.effort.may_continue)().then_some(sums)
     }
 
     fn share(&self, failures: u64, seeds: u64) -> String {

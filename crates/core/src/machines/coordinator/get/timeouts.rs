@@ -3,7 +3,6 @@
 
 use alloc::vec::Vec;
 
-use super::replica_read::ReplicaRead;
 use super::{CheckedPut, Get, GetCaller, Gets};
 use crate::env::cx::{Caller, Cx};
 use crate::env::deadlines::Timer;
