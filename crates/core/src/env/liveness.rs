@@ -72,6 +72,12 @@ impl Liveness {
         self.peers.entries().iter().filter(|(_, peer)| peer.is_suspected).map(|(node, _)| *node)
     }
 
+    /// Returns the number of peers that have missed a request, but are not suspected yet.
+    pub fn silent_peers(&self) -> u32 {
+        self.peers.entries().iter().filter(|(_, peer)| peer.missed_requests > 0 && !peer.is_suspected).count()
+            as u32
+    }
+
     /// Returns the time of the last message from `node`, or 0 if there was none.
     pub fn last_heard(&self, node: NodeId) -> Instant {
         self.peers.get(node).map_or(Instant(0), |peer| peer.last_heard)

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use core::time::Duration;
 
 use super::Machines;
 use crate::env::cx::{Caller, Cx};
@@ -60,8 +61,7 @@ impl Machines {
     }
 
     fn read_before_change(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) -> bool {
-        // The put can continue without the read, so the read gets only half of the time.
-        let give_up_at = cx.time() + put.expires_at.since(cx.time()) / 2;
+        let give_up_at = cx.time() + time_for_read(cx, put);
         let waiting = ConditionalPut::new(caller, ReadPurpose::CatchUp { began_at: cx.time() }, put.clone());
         self.read_for_put(cx, waiting, give_up_at).is_ok()
     }
@@ -161,4 +161,16 @@ impl Machines {
             _ => self.puts.start(cx, caller, put),
         }
     }
+}
+
+/// Returns how long the read before a change may take. The put can continue without it, so it keeps at least
+/// half of the time.
+fn time_for_read(cx: &Cx, put: &PutRequest) -> Duration {
+    let left = put.expires_at.since(cx.time());
+    if cx.is_home(&put.key) {
+        return left / 2;
+    }
+    // The write will wait once more for each node that has ignored the offer of this put.
+    let for_write = cx.env.config.replica_timeout.saturating_mul(cx.env.liveness.silent_peers());
+    left.checked_sub(for_write).map_or(left / 2, |spare| (spare * 3 / 4).min(left / 2))
 }
