@@ -28,6 +28,7 @@ pub struct Args {
     /// Only plant this bug.
     ///
     /// Most are bugs that other systems have had, and some were Cartwheel's own. `cartwheel sim list museum`
+    /// describes them. The other planted bugs are
     /// accepted too, if a scenario demonstrates them; see crates/core/src/model/flaw.rs for their names.
     #[arg(long, value_parser = flaws())]
     flaw: Option<PlantedBug>,
