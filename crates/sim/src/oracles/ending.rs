@@ -68,12 +68,26 @@ impl Oracle {
     /// Called when `node` continues with a stale disk. What was reaped in the meantime may reappear from it,
     /// but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        if self.settled_n.1 == 1 || self.known.losses.may_have_last_copy(node) {
+        if self.is_disk_needed(snapshot, node) {
             self.excuse_reaped_writes(snapshot, node, |_, _| true);
             if self.outdated_disks.contains(&node) {
                 self.ledger.on_old_data_kept(snapshot, node, &mut self.findings);
             }
         }
+    }
+
+    /// Returns whether `node` has reason to think that it holds the last copy of a write. A member that crashed
+    /// before its first save cannot tell that from a loss, so it counts until it has fetched its partitions.
+    pub(super) fn is_disk_needed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
+        let is_recovering = |other: &NodeId| {
+            *other != node
+                && snapshot.status(node).is_some_and(|status| {
+                    status.cluster().members.get(other).is_some_and(|member| member.lost.value)
+                })
+        };
+        self.settled_n.1 == 1
+            || self.known.losses.may_have_last_copy(node)
+            || self.in_doubt.iter().any(is_recovering)
     }
 
     /// Called when all nodes are restored from backups. If `node`'s backup was taken from a stale disk, the

@@ -300,3 +300,11 @@ fn a_lost_disk_is_no_first_start_in_a_founded_cluster() {
     });
     assert_eq!(fixture.excuse(Promise::QuorumTruth), None);
 }
+
+#[test]
+fn a_member_that_has_recovered_is_no_reason_to_keep_old_data() {
+    let mut fixture = Fixture::new();
+    let stale = fixture.nodes[0];
+    fixture.oracle.in_doubt.insert(fixture.nodes[1]);
+    fixture.at(20, |oracle, now| assert!(!oracle.is_disk_needed(now, stale)));
+}
