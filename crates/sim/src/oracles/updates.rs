@@ -367,6 +367,8 @@ impl Oracle {
             self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
         }
         self.expiry.on_dot_issued((snapshot.at_ns, key), id, write, &mut self.findings);
+        let attempt = write.context.0.attempt_of(write.request);
+        let has_skipped = self.once_per_request.skips_an_attempt(node.id(), request, attempt);
         let keeps_one_value = self.findings.one_value.contains(key);
         let is_forgotten = |since_ns| {
             self.known.losses.is_lost_since(since_ns, node.id(), key)
@@ -374,6 +376,7 @@ impl Oracle {
                 || id.is_some_and(|id| self.siblings.may_return(id))
                 || keeps_one_value
                 || is_renewal
+                || has_skipped
         };
         let is_repeated = snapshot.truth.is_repeated(request);
         self.once_per_request.on_dot_issued(issued, (held, is_repeated), is_forgotten, &mut self.findings);

@@ -43,7 +43,9 @@ const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::M
 
 /// Returns the scenario for `seed`. Its faults stay within the fault budget, so every failing run is a bug.
 pub fn scenario(seed: u64) -> Scenario {
-    with_long_or_large_key(seed, draw(seed, None))
+    let mut scenario = with_long_or_large_key(seed, draw(seed, None));
+    connections::share_one_large_set(&mut scenario);
+    scenario
 }
 
 /// Returns the scenario for `seed` with a workload of counters, sets or maps. It has no single-value buckets,

@@ -28,6 +28,8 @@ use crate::util::words::seconds;
 
 #[derive(Debug, Default)]
 pub struct OncePerRequestOracle {
+    /// The number of the last attempt to which each node gave a dot.
+    last_attempts: Lookup<(RequestId, NodeId), u64>,
     /// The limits, if the scenario lowered them.
     puts_max: Option<u32>,
     retries_max: Option<u32>,
@@ -166,6 +168,13 @@ impl OncePerRequestOracle {
         made.push(now);
     }
 
+    /// Records that `node` gives a dot to `attempt`, and returns whether another attempt lies between this and its
+    /// last one. If the last was still queued for the store, the node could not know that it would be replaced.
+    pub fn skips_an_attempt(&mut self, node: NodeId, request: RequestId, attempt: u64) -> bool {
+        let last = self.last_attempts.get_or_insert_with((request, node), || attempt);
+        is_renewal(std::mem::replace(last, attempt), attempt)
+    }
+
     pub fn on_numbered_attempt(&mut self, request: RequestId, dot: Dot, number: u64) {
         self.numbered.get_or_default(request).push((dot, number));
     }
@@ -207,6 +216,7 @@ impl OncePerRequestOracle {
     pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool, may_be_held: impl Fn(RequestId) -> bool) {
         self.dots.retain(|request, _| !is_old(*request));
         self.numbered.retain(|request, _| !is_old(*request) || may_be_held(*request));
+        self.last_attempts.retain(|(request, _), _| !is_old(*request));
         self.by_clients.retain(|(request, _), ()| !is_old(*request));
         self.times_asked.retain(|(request, _), _| !is_old(*request));
         let forgotten =
@@ -317,5 +327,12 @@ mod tests {
             findings.examples(Promise::OncePerRequest),
             ["n1 issued n1.1.1:1 for b/k at 0.001 s, although it held n2.1.1:7 of the same request"]
         );
+    }
+
+    #[test]
+    fn the_very_next_attempt_may_not_get_another_dot() {
+        let mut oracle = OncePerRequestOracle::default();
+        let skips = [2, 3, 3, 5].map(|attempt| oracle.skips_an_attempt(NodeId(1), RequestId(9), attempt));
+        assert_eq!(skips, [false, false, false, true]);
     }
 }

@@ -1,10 +1,11 @@
 //! Runs that send their messages over the link layer of real nodes, with small limits and values that are
 //! large relative to them.
 
+use super::shapes::write_busily;
 use super::small_limits::is_light;
 use super::{large_values, pick};
 use crate::scenario::file::Scenario;
-use crate::scenario::{DiskSpec, KindSpec, NetworkSpec, Probability, TypeSpec};
+use crate::scenario::{DiskSpec, FurtherNetworkKeys, KindSpec, NetworkSpec, Probability, Span, TypeSpec};
 use crate::streams::Stream;
 
 /// The approximate size of a request without padding.
@@ -41,6 +42,31 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         }
         _ => {}
     }
+}
+
+/// Has many clients change one large set for a moment, so that its versions queue up on the links.
+pub(super) fn share_one_large_set(scenario: &mut Scenario) {
+    let is_set = matches!(scenario.workload.kind, KindSpec::DataTypes { of: TypeSpec::Set, .. });
+    if !is_set
+        || !scenario.fault.is_empty()
+        || !is_light(scenario)
+        || scenario.further.cluster.defaults.is_some()
+    {
+        return;
+    }
+    write_busily(scenario, Span::from_ms(1_500), 1, 100.0);
+    scenario.workload.buckets = 1;
+    scenario.further.workload.rate_changes = None;
+    scenario.network.bandwidth_kib = 12_000;
+    scenario.further.network = FurtherNetworkKeys {
+        connections: Some(true),
+        peer_queue_bytes_max: Some(256 << 10),
+        ..FurtherNetworkKeys::default()
+    };
+    scenario.further.workload.value_bytes = Some(5_000);
+    scenario.further.workload.value_bytes_sigma = None;
+    scenario.cluster.data_type_bytes_max = None;
+    scenario.disk.record_bytes_max = DiskSpec::default().record_bytes_max;
 }
 
 /// Removes the settings that apply only to single messages.
