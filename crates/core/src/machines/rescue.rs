@@ -43,8 +43,8 @@ pub(crate) struct Rescue {
     /// The next page of the current part starts after this key.
     after: Option<Key>,
     step: Step,
-    /// The versions that this boot had imported when the pass started.
-    imported: BTreeSet<Dot>,
+    /// The versions that this boot had imported or inherited when the pass started.
+    foreign_dots: BTreeSet<Dot>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -81,7 +81,7 @@ impl Rescue {
             let partitions = (0..order.cluster.ring.partitions()).map(Partition).map(Part::Partition);
             let hints = cx.env.hint_totals.totals().into_iter().map(|(home, _)| Part::Hints(home));
             self.parts = partitions.chain(hints).collect();
-            self.imported = cx.startup.imported_dots();
+            self.foreign_dots = cx.startup.foreign_dots(cx.env);
             self.after = None;
         }
         let after = self.after.clone();
@@ -131,7 +131,7 @@ impl Rescue {
                 Some(first) => new_versions(&siblings, |dot| {
                     let is_own = dot.actor.store == cx.env.boot.store
                         && (first..=cx.env.boot.number).contains(&dot.actor.boot);
-                    is_own || self.imported.contains(dot)
+                    is_own || self.foreign_dots.contains(dot)
                 }),
                 None => continue,
             };

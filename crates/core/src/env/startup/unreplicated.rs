@@ -18,6 +18,7 @@ use crate::model::version::{Dot, Siblings};
 
 /// Enough for the seconds that it usually takes to detect a stale disk.
 const IMPORTED_DOTS_MAX: usize = 1 << 16;
+const INHERITED_DOTS_MAX: usize = 1 << 14;
 
 #[derive(Debug, Default)]
 pub(super) struct UnreplicatedWrites {
@@ -27,6 +28,8 @@ pub(super) struct UnreplicatedWrites {
     imported_dots: Vec<Dot>,
     /// The imports whose dots are not among those.
     pub earlier_imports: Imports,
+    /// The first versions that this boot has received from nodes that are not their homes, and so keep no copy.
+    inherited_dots: Vec<Dot>,
     /// Whether the saved cluster state must contain `boots`.
     must_be_saved: bool,
     /// What the saved cluster state contains.
@@ -65,8 +68,24 @@ impl Startup {
         self.unreplicated.record_import(boot, key, siblings.versions().iter().map(|version| version.dot));
     }
 
-    pub fn imported_dots(&self) -> BTreeSet<Dot> {
-        self.unreplicated.imported_dots.iter().copied().collect()
+    /// Records a write from a node that will drop its own copy.
+    pub fn record_inherited(&mut self, siblings: &Siblings) {
+        let dots = &mut self.unreplicated.inherited_dots;
+        dots.extend(
+            siblings.versions().iter().map(|version| version.dot).take(INHERITED_DOTS_MAX - dots.len()),
+        );
+    }
+
+    /// Returns the dots of other stores that this one must rescue.
+    ///
+    /// Members send nothing to a former member, so its writes came from another stale disk. A member needs no
+    /// such list, because it keeps its whole disk if the other homes are stale too.
+    pub fn foreign_dots(&self, env: &Env) -> BTreeSet<Dot> {
+        let mut dots = BTreeSet::from_iter(self.unreplicated.imported_dots.iter().copied());
+        if self.latest_cluster(env).is_gone(env.config.node) {
+            dots.extend(&self.unreplicated.inherited_dots);
+        }
+        dots
     }
 
     /// Returns whether this store has recorded a put with W = 1.

@@ -104,6 +104,9 @@ impl ReplicaServer {
         if hint_home.is_some_and(|home| !cx.may_store_hint(home, &key)) {
             return Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
         }
+        if !cx.env.cluster.ring.is_home(from, key.token(), cx.n()) {
+            cx.startup.record_inherited(&siblings);
+        }
         cx.merge(key, siblings, hint_home, Waiter::Write { from, op });
     }
 
