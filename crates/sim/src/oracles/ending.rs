@@ -49,7 +49,7 @@ impl Oracle {
             let copies = Vec::from_iter(snapshot.readable_copies(key));
             log.on_copies_lost(|dot| copies.iter().any(|held| crate::workload::changes::has_seen(held, dot)));
         }
-        self.ledger.on_copies_lost(snapshot, is_hit, &mut self.findings);
+        self.ledger.on_copies_lost(snapshot, &self.outdated_disks, is_hit, &mut self.findings);
         for (key, example, acked) in self.handoff.acked().filter(|(key, ..)| is_hit(key)) {
             let mut kept = WriteSet::default();
             for held in snapshot.readable_copies(key) {

@@ -350,24 +350,20 @@ impl Oracle {
             .filter(|held| !held.has_expired())
             .filter(is_own)
             .max_by_key(|held| held.past.attempt_of(write.request));
-        let is_renewal = held.is_some_and(|held| {
-            is_renewal(held.past.attempt_of(write.request), write.context.0.attempt_of(write.request))
-        });
+        let attempt = write.context.0.attempt_of(write.request);
+        let is_renewal = held.is_some_and(|held| is_renewal(held.past.attempt_of(write.request), attempt));
         let held = held.filter(|_| !is_renewal).map(|version| version.dot);
         let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request };
         let may_skip = matches!(write.value, WriteContent::Changed(_)) && dot.counter == write.written_at.0;
         self.dots.on_dot_issued(issued, may_skip, &mut self.findings);
-        if let (WriteContent::Value(_), number @ 1..) =
-            (&write.value, write.context.0.attempt_of(write.request))
-        {
-            self.once_per_request.on_numbered_attempt(request, dot, number);
+        if attempt > 0 && matches!(write.value, WriteContent::Value(_)) {
+            self.once_per_request.on_numbered_attempt(request, dot, attempt);
         }
         let id = snapshot.truth.of_request(request);
         if let Some(id) = id {
             self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
         }
         self.expiry.on_dot_issued((snapshot.at_ns, key), id, write, &mut self.findings);
-        let attempt = write.context.0.attempt_of(write.request);
         let has_skipped = self.once_per_request.skips_an_attempt(node.id(), request, attempt);
         let keeps_one_value = self.findings.one_value.contains(key);
         let is_forgotten = |since_ns| {

@@ -1,5 +1,7 @@
 //! Locates all copies of a key: on disks, in messages, and in disk queues.
 
+use std::collections::BTreeSet;
+
 use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::internal::{Message, StorageOp, StorageRequest, Update};
@@ -8,6 +10,7 @@ use cartwheel_core::version::Siblings;
 
 use super::cluster_snapshot::ClusterSnapshot;
 use crate::util::node_index::NodeIndex;
+use crate::world::disk::Disk;
 use crate::world::event_queue::Event;
 
 /// The content of a message, or of an update queued for a disk.
@@ -29,9 +32,20 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns the durable state of `key` on each disk of the cluster that can read it.
     pub fn readable_copies(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
-        let disks = self.disks();
-        // A copy that its node has dropped disappears with the next sync.
-        disks.filter(|disk| !disk.is_damaged(key) && !disk.read(key).is_empty()).map(|disk| disk.durable(key))
+        self.disks().filter_map(|disk| disk.readable_copy(key))
+    }
+
+    /// Like [`readable_copies`](Self::readable_copies), without the `outdated` disks of former members. Such a
+    /// disk is quarantined with everything that it had when it was copied.
+    pub fn usable_copies(&self, key: &Key, outdated: &BTreeSet<NodeId>) -> Vec<&'a Siblings> {
+        let mut copies = Vec::new();
+        for (process, node) in self.processes.iter().zip(NodeIndex::all(self.processes.len())) {
+            let has_left = self.statuses().any(|status| status.cluster().is_gone(node.id()));
+            if process.exists && !(has_left && outdated.contains(&node.id())) {
+                copies.extend(process.disk.readable_copy(key));
+            }
+        }
+        copies
     }
 
     /// Returns the states of `key` that are in flight to a disk.
@@ -60,6 +74,13 @@ impl<'a> ClusterSnapshot<'a> {
         scheduled
             .chain(on_links.filter_map(|(_, message)| Payload::of_message(message)))
             .chain(queued.filter_map(Payload::of_storage))
+    }
+}
+
+impl Disk {
+    fn readable_copy(&self, key: &Key) -> Option<&Siblings> {
+        // A copy that its node has dropped disappears with the next sync.
+        (!self.is_damaged(key) && !self.read(key).is_empty()).then(|| self.durable(key))
     }
 }
 

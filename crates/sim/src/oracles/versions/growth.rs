@@ -21,6 +21,8 @@ use crate::util::words::seconds;
 
 /// The default of `past_entries_max` on real nodes.
 const PAST_ENTRIES: usize = 256;
+/// A causal history of this length must not be inherited, or it could grow with every write.
+const LONG_PAST_ENTRIES: usize = 64;
 
 #[derive(Debug, Default)]
 pub struct GrowthOracle {
@@ -83,11 +85,23 @@ impl GrowthOracle {
         // the next write prunes them.
         let has_hidden = matches!(update, Update::Coordinate { policy: Policy::OneValue, .. })
             && change.siblings.versions().len() > 1;
-        let retries_max = self.retries_max * if has_hidden { 2 } else { 1 };
+        let inherited = if has_hidden { inherited_retries(before, &change.siblings) } else { 0 };
+        let retries_max = self.retries_max + inherited;
         if retries > retries_max {
             report(format!("with {retries} retries in its causal history, the limit is {retries_max}"));
         }
     }
+}
+
+/// Returns the number of retries in the short causal histories of the versions that a write has replaced.
+fn inherited_retries(before: &Siblings, after: &Siblings) -> usize {
+    before
+        .versions()
+        .iter()
+        .filter(|version| after.versions().iter().all(|kept| kept.dot != version.dot))
+        .filter(|replaced| replaced.past.entries().len() < LONG_PAST_ENTRIES)
+        .map(|replaced| replaced.past.attempt_entries().len())
+        .sum()
 }
 
 #[cfg(test)]
@@ -101,7 +115,7 @@ mod tests {
     use cartwheel_core::version::{Context, Expiry, Value};
 
     use super::*;
-    use crate::oracles::test_history::{dot, key};
+    use crate::oracles::test_history::{dot, key, siblings, version};
 
     /// Has a node write twice. `between` modifies its record in between, and returns the boot count for the
     /// second write.
@@ -155,5 +169,20 @@ mod tests {
             1
         };
         assert_eq!(violations(forget_actor), 1);
+    }
+
+    #[test]
+    fn a_write_inherits_retries_only_from_short_histories_that_it_replaces() {
+        let with_retries = |count| {
+            let mut retried = version(dot(1, 1), &[], 1);
+            for request in 1..=count {
+                retried.past.join(&Context::EMPTY.with_attempt(RequestId(request), 1).0);
+            }
+            siblings(&[retried])
+        };
+        let successor = siblings(&[version(dot(1, 2), &[dot(1, 1)], 2)]);
+        assert_eq!(inherited_retries(&with_retries(5), &successor), 5);
+        assert_eq!(inherited_retries(&with_retries(5), &with_retries(5)), 0);
+        assert_eq!(inherited_retries(&with_retries(64), &successor), 0);
     }
 }

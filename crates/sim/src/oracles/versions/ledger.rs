@@ -231,16 +231,16 @@ impl LedgerOracle {
     pub fn on_copies_lost(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
+        outdated_disks: &BTreeSet<NodeId>,
         is_hit: impl Fn(&Key) -> bool,
         findings: &mut Findings,
     ) {
-        for (key, Account { claims, pending, .. }) in self.0.iter_mut().filter(|(key, _)| is_hit(key)) {
+        for (key, Account { claims, pending, imported, .. }) in
+            self.0.iter_mut().filter(|(key, _)| is_hit(key))
+        {
             let stored = merged(snapshot.readable_copies(key));
-            let merged_entries = entries::of(&stored);
             let left = entries_that_may_remain(&stored, snapshot.copies_in_flight(key));
-            // A fault does not excuse an entry that a merge removes.
-            let copied =
-                snapshot.readable_copies(key).fold(merged_entries, |all, held| all | entries::of(held));
+            let copied = entries_that_must_remain(&snapshot.usable_copies(key, outdated_disks), *imported);
             if claims.present & !copied != 0 && findings.one_value.period(key).is_none() {
                 findings.exempt(Exemption::LastCopyDestroyed);
             }
@@ -350,6 +350,15 @@ impl Account {
 fn entries_that_may_remain<'a>(stored: &Siblings, in_flight: impl Iterator<Item = &'a Siblings>) -> Entries {
     let with_copy = in_flight.map(|copy| entries::of(&stored.merge(copy, Policy::KeepSiblings)));
     with_copy.fold(entries::of(stored), |all, entries| all | entries)
+}
+
+/// Returns the entries whose loss cannot be blamed on a fault that has left `copies`.
+///
+/// That includes an entry that a merge removes, unless it was `imported`. Its copy may then predate the delete
+/// that the import has undone.
+fn entries_that_must_remain(copies: &[&Siblings], imported: Entries) -> Entries {
+    let in_any_copy = copies.iter().fold(0, |all, held| all | entries::of(held));
+    entries::of(&merged(copies.iter().copied())) | (in_any_copy & !imported)
 }
 
 fn held_by_members(snapshot: &ClusterSnapshot<'_>, key: &Key) -> Siblings {
@@ -491,5 +500,27 @@ mod tests {
             simulator.inform(|oracle, snapshot| oracle.ledger.finish(snapshot, &mut findings));
             assert_eq!(findings.examples(Promise::DurableAck).is_empty(), !is_wiped);
         }
+    }
+
+    #[test]
+    fn a_fault_excuses_a_replaced_entry_only_if_it_was_imported() {
+        let entry = entries::entry(3);
+        let value = Value::Data(vec![3_u8].into());
+        let old = siblings(&[Version { value, ..version(dot(1, 1), &[], 1) }]);
+        let deleted = siblings(&[Version { value: Value::Tombstone, ..version(dot(1, 2), &[dot(1, 1)], 2) }]);
+        assert_eq!(entries_that_must_remain(&[&old, &deleted], entry), 0);
+        assert_eq!(entries_that_must_remain(&[&old, &deleted], 0), entry);
+        assert_eq!(entries_that_must_remain(&[&old], entry), entry);
+    }
+
+    #[test]
+    fn the_copy_on_a_members_outdated_disk_must_remain() {
+        crate::oracles::test_history::with_running_cluster(|snapshot| {
+            let key = snapshot.disks().flat_map(Disk::keys).next().expect("a key was written");
+            let all = snapshot.statuses().map(|status| status.node()).collect();
+            let usable = snapshot.usable_copies(key, &all);
+            assert!(!usable.is_empty());
+            assert_eq!(usable, Vec::from_iter(snapshot.readable_copies(key)));
+        });
     }
 }
