@@ -22,7 +22,7 @@ pub use crate::world::nemesis;
 /// The sections of a text report, for commands that combine them with their own rows.
 pub mod text {
     pub use crate::explain::text::checks::{broken, example, exemptions, judges};
-    pub use crate::explain::text::faults::{injected, injected_briefly, missed_fault, whole_faults};
+    pub use crate::explain::text::faults::{injected, injected_briefly, whole_faults};
     pub use crate::explain::text::verdict::verdict;
     pub use crate::explain::text::{details, overview, row};
     pub use crate::util::words::{and, milliseconds, plural};

@@ -353,6 +353,11 @@ pub(crate) const DIVERGED_KEYS: &str = "keys diverged";
 pub(crate) const STALE_READS: &str = "stale reads";
 pub(crate) const AVAILABILITY: &str = "availability";
 
+/// Returns the entry of [`Report::missed_faults`] for one of the [`Measurements::unused_fault_kinds`].
+pub(crate) fn unused_fault_kind(kind: &str, reason: &str) -> String {
+    format!("the nemesis's {kind} never struck: {reason}")
+}
+
 fn number_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
     Ok(Option::deserialize(from)?.unwrap_or(f64::NAN))
 }

@@ -80,6 +80,9 @@ pub struct Measurements {
     /// [`Counter`](crate::report::Counter).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub further_counters: BTreeMap<String, u64>,
+    /// The kinds of fault that the nemesis could have injected but did not, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub unused_fault_kinds: BTreeMap<String, String>,
     /// The pairs of features that occurred together. Only fuzzing campaigns report these.
     #[serde(skip)]
     pub pairs: super::FeaturePairs,

@@ -20,7 +20,7 @@ use self::final_reads::FinalReads;
 use self::pace::Pace;
 use self::pending_work::{Work, WorkKind, work_in_cluster};
 use super::Simulator;
-use crate::report::Report;
+use crate::report::{Measurements, Report};
 use crate::run::verdict::promises;
 use crate::scenario::promise::Promise;
 use crate::util::node_index::NodeIndex;
@@ -296,7 +296,10 @@ impl Simulator<'_> {
             puts,
             hints_left: self.nodes.hints_left(),
             unfinished,
-            measurements: self.meter.measurements(self.scenario, &self.nodes, &self.network, &self.clients),
+            measurements: Measurements {
+                unused_fault_kinds: self.faults.log.unused_kinds(),
+                ..self.meter.measurements(self.scenario, &self.nodes, &self.network, &self.clients)
+            },
             acked_writes: self.checkpoints.acked_writes,
             lost_writes: self.checkpoints.lost.count,
             lost: self.checkpoints.lost.examples,

@@ -9,6 +9,7 @@ use std::sync::{Mutex, MutexGuard};
 use cartwheel_check::Judgement;
 
 use super::corpus::{Corpus, GENERATION};
+use crate::explain::text::faults::missed_fault;
 use crate::report::Report;
 use crate::report::pairs::FeaturePairs;
 use crate::report::states::ReachedStates;
@@ -42,6 +43,8 @@ pub struct Campaign {
     pub states: ReachedStates,
     /// For each fault, the number of seeds in which it was never injected. See [`Self::add_missed_faults`].
     pub missed_faults: BTreeMap<String, u64>,
+    /// The same counts, worded for the printed summary.
+    pub missed_fault_rows: BTreeMap<String, u64>,
     /// The counts in `happened` that are parts of compound faults, by counter name.
     pub parts_of_faults: BTreeMap<String, u64>,
     /// In leader mode, the number of keys whose histories were checked, and the number that were not
@@ -253,6 +256,7 @@ impl Campaign {
     pub fn add_missed_faults(&mut self, report: &Report) {
         for sentence in &report.missed_faults {
             *self.missed_faults.entry(sentence.clone()).or_default() += 1;
+            *self.missed_fault_rows.entry(missed_fault(report, sentence)).or_default() += 1;
         }
     }
 

@@ -81,8 +81,7 @@ impl RecordedKey {
         let words = |update: &Option<Update>| match update {
             None => "to read it".to_owned(),
             Some(update) => {
-                let kind = format!("{update:?}");
-                format!("to {}", kind.split([' ', '{']).next().unwrap_or_default().to_lowercase())
+                format!("to {}", update.verb())
             }
         };
         self.pending.values().map(words).collect()

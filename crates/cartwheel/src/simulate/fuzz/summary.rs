@@ -114,12 +114,8 @@ fn stop_row(findings: &Findings<'_>) -> Option<String> {
 /// Returns a row for each fault that was missed in at least `seeds_min` seeds.
 fn missed_faults(campaign: &Campaign, seeds_min: u64) -> Vec<String> {
     let all = plural(campaign.seeds, "seed", "seeds");
-    let missed = campaign.missed_faults.iter().filter(|(_, seeds)| **seeds >= seeds_min);
-    missed
-        .map(|(sentence, seeds)| {
-            row("missed", format!("in {seeds} of {all}, {}", text::missed_fault(sentence)))
-        })
-        .collect()
+    let missed = campaign.missed_fault_rows.iter().filter(|(_, seeds)| **seeds >= seeds_min);
+    missed.map(|(sentence, seeds)| row("missed", format!("in {seeds} of {all}, {sentence}"))).collect()
 }
 
 fn service(campaign: &Campaign) -> Vec<String> {

@@ -162,6 +162,22 @@ pub enum UpdateError {
 }
 
 impl Update {
+    /// Returns the verb that reports use for this update.
+    pub fn verb(&self) -> &'static str {
+        match self {
+            Self::Coordinate { .. } | Self::CoordinateWithin { .. } | Self::KeepingNames(..) => "coordinate",
+            Self::Merge { .. } => "merge",
+            Self::Owe { .. } => "store a hint",
+            Self::Redirect { .. } => "redirect a hint",
+            Self::Confirm => "confirm",
+            Self::Drop { .. } => "drop",
+            Self::Settle { .. } => "delete a hint",
+            Self::Salvage { .. } => "rebuild",
+            Self::Expire { .. } => "expire",
+            Self::Stamp { .. } => "stamp",
+        }
+    }
+
     pub fn value_bytes(&self) -> u64 {
         match self {
             Self::Coordinate { write, .. } => write.value.value_bytes(),

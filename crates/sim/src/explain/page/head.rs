@@ -114,7 +114,7 @@ fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
         ("Not checked", report.unchecked_oracles()),
         (
             "Faults never injected",
-            report.missed_faults.iter().map(|sentence| missed_fault(sentence)).collect(),
+            report.missed_faults.iter().map(|sentence| missed_fault(report, sentence)).collect(),
         ),
     ];
     notes

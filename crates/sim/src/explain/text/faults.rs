@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::row;
-use crate::report::Report;
+use crate::report::{Report, unused_fault_kind};
 use crate::scenario::counter::Counter;
 use crate::util::words::{join, plural};
 
@@ -16,7 +16,7 @@ const MISSED_MAX: usize = 2;
 pub(super) fn brief(report: &Report) -> Vec<String> {
     let mut rows =
         vec![injected_briefly(&whole_faults(report.counts(), &report.measurements.parts_of_faults))];
-    let is_notable = |sentence: &&String| unused_kind(sentence).is_none();
+    let is_notable = |sentence: &&String| unused_kind(report, sentence).is_none();
     let listed: Vec<&String> = report.missed_faults.iter().filter(is_notable).collect();
     rows.extend(listed.iter().take(MISSED_MAX).map(|sentence| row("missed", sentence)));
     if let more @ 1.. = listed.len().saturating_sub(MISSED_MAX) {
@@ -40,7 +40,7 @@ pub(super) fn details(report: &Report) -> Vec<String> {
     let mut rows = vec![injected(&whole_faults(report.counts(), &report.measurements.parts_of_faults))];
     let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for sentence in &report.missed_faults {
-        match unused_kind(sentence) {
+        match unused_kind(report, sentence) {
             Some((kind, reason)) => by_reason.entry(reason).or_default().push(kind),
             None => rows.push(row("missed", sentence)),
         }
@@ -78,8 +78,8 @@ pub fn injected_briefly(counts: &BTreeMap<Counter, u64>) -> String {
 
 /// Rewords a sentence from [`Report::missed_faults`] so that it does not contradict the fault counts next to
 /// it.
-pub fn missed_fault(sentence: &str) -> String {
-    unused_kind(sentence)
+pub fn missed_fault(report: &Report, sentence: &str) -> String {
+    unused_kind(report, sentence)
         .map_or_else(|| sentence.to_owned(), |(kind, reason)| describe_unused(&[kind], reason))
 }
 
@@ -90,10 +90,11 @@ fn describe_unused(kinds: &[&str], reason: &str) -> String {
     format!("the nemesis added no {kinds} of its own: {reason}")
 }
 
-/// Returns the fault kind and the reason if `sentence` is about the nemesis. They must be parsed out, because
-/// the released `Report` has only the sentence.
-fn unused_kind(sentence: &str) -> Option<(&str, &str)> {
-    sentence.strip_prefix("the nemesis's ")?.split_once(" never struck: ")
+/// Returns the fault kind and the reason if this entry of [`Report::missed_faults`] is about the nemesis.
+fn unused_kind<'a>(report: &'a Report, sentence: &str) -> Option<(&'a str, &'a str)> {
+    let mut kinds = report.measurements.unused_fault_kinds.iter();
+    let (kind, reason) = kinds.find(|(kind, reason)| unused_fault_kind(kind, reason) == sentence)?;
+    Some((kind, reason))
 }
 
 fn kinds(counts: &BTreeMap<Counter, u64>) -> Vec<String> {

@@ -1,6 +1,9 @@
 //! A log of which faults took effect. A run proves nothing about a fault that never did, so the report lists
 //! those.
 
+use std::collections::BTreeMap;
+
+use crate::report::unused_fault_kind;
 use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::nemesis::FaultKind;
@@ -80,9 +83,19 @@ impl FaultLog {
                 Source::Aimed(fault) => {
                     format!("the fault after an event ({}) never struck: {reason}", describe::fault(fault))
                 }
-                Source::Drawn(_, name) => format!("the nemesis's {name} never struck: {reason}"),
+                Source::Drawn(_, name) => unused_fault_kind(name, reason),
             })
         };
         self.0.iter().filter_map(sentence).collect()
+    }
+
+    pub fn unused_kinds(&self) -> BTreeMap<String, String> {
+        let mut kinds = BTreeMap::new();
+        for entry in &self.0 {
+            if let Entry { source: Source::Drawn(_, name), strike: Err(reason) } = *entry {
+                kinds.insert(name.into(), reason.into());
+            }
+        }
+        kinds
     }
 }

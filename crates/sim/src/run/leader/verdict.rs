@@ -46,7 +46,10 @@ impl Run<'_> {
             bytes_received: self.meter.bytes.values().sum(),
             gets,
             puts,
-            measurements: self.measurements(),
+            measurements: Measurements {
+                unused_fault_kinds: self.faults.log.unused_kinds(),
+                ..self.measurements()
+            },
             unfinished: self.unfinished(),
             acked_writes: if self.has_converged { acked_writes } else { 0 },
             lost_writes: lost.count,

@@ -220,10 +220,7 @@ impl StoppedRun<'_> {
 fn describe_op(op: &StorageOp, key: &Key) -> Option<String> {
     match op {
         StorageOp::Read { key: read } if read == key => Some("to read it".into()),
-        StorageOp::Apply { key: changed, update } if changed == key => {
-            let kind = format!("{update:?}");
-            Some(format!("to {}", kind.split([' ', '{']).next().unwrap_or_default().to_lowercase()))
-        }
+        StorageOp::Apply { key: changed, update } if changed == key => Some(format!("to {}", update.verb())),
         _ => None,
     }
 }
