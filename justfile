@@ -27,6 +27,7 @@ api *action:
 # Check and test everything in Python and JavaScript.
 [group("check")]
 scripts:
+    ci/lint/scripts.sh
     ci/scripts.sh
 
 # Run the tests that need other tools or minutes. `just second-tier rust` runs only those in Rust.
@@ -181,14 +182,19 @@ bench-playground: playground
     npm install --silent --no-package-lock --prefix ci
     node ci/site/speed.mjs
 
-# Run everything that CI runs for each change.
+# Run the first tier, the lints and 100 seeds, without an optimized build.
 [group("ci")]
 ci:
     .ci/run
 
+# Run the other checks of each change: scenarios, drills, real nodes under faults, the wheel and the pages.
+[group("ci")]
+ci-optimized:
+    ci/optimized.sh
+
 # Run CI, and then the checks that take too long for it. Each part also runs alone.
 [group("ci")]
-ci-full $CARGO_INCREMENTAL="0": ci ci-libraries ci-docs ci-sim ci-disks ci-real
+ci-full $CARGO_INCREMENTAL="0": ci ci-optimized ci-libraries ci-docs ci-sim ci-disks ci-real
     {{just_executable()}} drills
     ci/dist.sh
 

@@ -1,35 +1,25 @@
 #!/usr/bin/env bash
-# Checks all Python and JavaScript: lints, types, the wheel and its tests, and the pages in a browser. Also
-# lints the GitHub workflows.
+# Tests all Python and JavaScript: the wheel, and the pages in a browser.
 #
-#   ci/scripts.sh [ray]      `ray` installs Ray under target/, and also compares a sweep on a local Ray with one in a single process
+#   ci/scripts.sh
+#   ci/scripts.sh client     tests only the Python client, from its source and against $CARTWHEEL_BINARY
+#   ci/scripts.sh ray        installs Ray under target/, and compares a sweep on a local Ray with one in a single process
 set -euo pipefail
-shopt -s globstar
 cd "$(dirname "$0")/.."
 tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
 
 ci/tools.sh
-PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH:$tools/conda/bin
+PATH=$tools/bin:$PATH
 
-ruff check --no-cache
-ruff format --no-cache --check
-mypy --strict --cache-dir "$tools/mypy" python/src bench/applications.py bench/costs ci/{api,docs,lint,real}
-eslint --config ci/lint/eslint.config.mjs examples/fetch examples/fuzz examples/node/fuzz.mjs ci/lint ci/pages ci/site crates/**/src/**/*.js
-tsc --project ci/lint
-actionlint deploy/campaigns/fuzz.yml .github/workflows/*.yml
+if [ "${1-}" = client ]; then
+  PYTHONPATH=$PWD/python/src exec pytest --quiet --timeout 600 -p no:cacheprovider \
+    python/tests/test_{calls,client,hostile,retries,retry_table,update}.py
+fi
 
 rm -rf "$tools/wheels"
 # Using the same settings as ci/binary.sh lets the wheel reuse that build.
 (cd python && maturin build --quiet --profile optimized --features tokio/test-util --locked --out "$tools/wheels")
 pip install --quiet --force-reinstall --no-deps "$tools"/wheels/*.whl
-# The tests must use the binary in the wheel.
-env -u CARTWHEEL_BINARY pytest --quiet --timeout 600 -p no:cacheprovider python
-# The simulation relies on CPython internals, so also test it on the oldest and newest supported versions.
-for python in "$tools"/python3.*/bin/python; do
-  "$python" -m pip install --quiet --root-user-action ignore --force-reinstall --no-deps "$tools"/wheels/*.whl
-  env -u CARTWHEEL_BINARY "$python" -m pytest --quiet --timeout 600 -p no:cacheprovider python/tests/test_fuzz*.py -k 'not test_why'
-done
-CARTWHEEL_BINARY=$(ci/binary.sh) node --test --test-concurrency=1 --test-timeout=600000 ci/pages/*.test.mjs
 
 if [ "${1-}" = ray ]; then
   pip install --quiet ray
@@ -41,4 +31,14 @@ if [ "${1-}" = ray ]; then
     python deploy/campaigns/ray_sweep.py tie-by-arrival 2000 "$tools/ray.parquet"
   python -c "import cartwheel, polars, sys
 assert polars.read_parquet(sys.argv[1]).to_dicts() == cartwheel.sweep('tie-by-arrival', seeds=2000)" "$tools/ray.parquet"
+  exit
 fi
+
+# The tests must use the binary in the wheel.
+env -u CARTWHEEL_BINARY pytest --quiet --timeout 600 -p no:cacheprovider python
+# The simulation relies on CPython internals, so also test it on the oldest and newest supported versions.
+for python in "$tools"/python3.*/bin/python; do
+  "$python" -m pip install --quiet --root-user-action ignore --force-reinstall --no-deps "$tools"/wheels/*.whl
+  env -u CARTWHEEL_BINARY "$python" -m pytest --quiet --timeout 600 -p no:cacheprovider python/tests/test_fuzz*.py -k 'not test_why'
+done
+CARTWHEEL_BINARY=$(ci/binary.sh) node --test --test-concurrency=1 --test-timeout=600000 ci/pages/*.test.mjs

@@ -8,6 +8,10 @@ permissions:
   contents: read
 jobs:
   run:
+    strategy:
+      fail-fast: false
+      matrix:
+        script: [.ci/run, ci/optimized.sh]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -17,4 +21,4 @@ jobs:
       # The tests need user namespaces, which Ubuntu restricts.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # Root installs the system's packages, and creates network namespaces.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ${{ matrix.script }}

@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Lints and type-checks all Python and JavaScript, and lints the GitHub workflows.
+set -euo pipefail
+shopt -s globstar
+cd "$(dirname "$0")/../.."
+tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
+
+ci/tools.sh
+PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH:$tools/conda/bin
+
+ruff check --no-cache
+ruff format --no-cache --check
+mypy --strict --cache-dir "$tools/mypy" python/src bench/applications.py bench/costs ci/{api,docs,lint,real}
+eslint --config ci/lint/eslint.config.mjs examples/fetch examples/fuzz examples/node/fuzz.mjs ci/lint ci/pages ci/site crates/**/src/**/*.js
+tsc --project ci/lint
+actionlint deploy/campaigns/fuzz.yml .github/workflows/*.yml
