@@ -342,13 +342,10 @@ impl Oracle {
         self.is_serving_peer = false;
         self.is_cancelling = matches!(input, Input::Admin(AdminRequest { op: AdminOp::Cancel { .. }, .. }));
         self.watch_input(snapshot, node, input);
+        self.note_import(snapshot, node, input);
         match input {
             Input::GetForWrite(_) | Input::Clock(_) => unreachable!("oracles get the traced form of inputs"),
             Input::Client(request) if self.ledger.owns(&request.key) => {
-                if matches!(request.op, ClientOp::Merge { .. }) {
-                    let starts = snapshot.processes[NodeIndex::from_id(node).position()].starts;
-                    self.first_imports.entry((node, self.outdated_disks.contains(&node))).or_insert(starts);
-                }
                 self.findings.one_value.on_use(snapshot, node, &request.key);
             }
             Input::Client(request) => {

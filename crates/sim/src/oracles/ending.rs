@@ -6,11 +6,13 @@ use cartwheel_check::{
     Copies, Exemption, Explanations, History, LostWrite, Operation, Outcome, Skip, SupersededVersion,
     Verdict, Violation, ViolationKind, WriteId, check_history, false_siblings, refused_but_done, resurrected,
 };
-use cartwheel_core::Key;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::internal::{Input, Message};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Actor;
+use cartwheel_core::{ClientOp, Key};
 
 use super::membership::placement::PlacementOracle;
 use super::{Oracle, may_return};
@@ -95,6 +97,22 @@ impl Oracle {
     pub fn on_backup_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.in_doubt.insert(node.id());
         self.excuse_reaped_writes(snapshot, node.id(), |_, _| true);
+    }
+
+    /// Records when `node` is first left with versions that it has not created: by an import, or by a fallback
+    /// if N is 1.
+    pub(super) fn note_import(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, input: &Input) {
+        let is_import = match input {
+            Input::Client(request) => matches!(request.op, ClientOp::Merge { .. }),
+            Input::Peer { message: Message::Replica(ReplicaMessage::Write { .. }), .. } => {
+                snapshot.status(node).is_some_and(|status| status.cluster().homes_per_key() == 1)
+            }
+            _ => false,
+        };
+        if is_import {
+            let is_outdated = self.outdated_disks.contains(&node);
+            self.first_imports.entry((node, is_outdated)).or_insert(snapshot.process(node).starts);
+        }
     }
 
     /// Called when `node` detects that its disk is stale. It still hands on its own writes from the boots

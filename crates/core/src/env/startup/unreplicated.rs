@@ -68,8 +68,12 @@ impl Startup {
         self.unreplicated.record_import(boot, key, siblings.versions().iter().map(|version| version.dot));
     }
 
-    /// Records a write from a node that will drop its own copy.
-    pub fn record_inherited(&mut self, siblings: &Siblings) {
+    /// Records a write from a node that will drop its own copy. With one home per key, this store then has
+    /// the only one, and saves that as it does for an import.
+    pub fn record_inherited(&mut self, env: &Env, key: &Key, siblings: &Siblings) {
+        if env.cluster.homes_per_key() == 1 {
+            return self.record_import(env.boot.number, key, siblings);
+        }
         let dots = &mut self.unreplicated.inherited_dots;
         dots.extend(
             siblings.versions().iter().map(|version| version.dot).take(INHERITED_DOTS_MAX - dots.len()),

@@ -105,7 +105,7 @@ impl ReplicaServer {
             return Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
         }
         if !cx.env.cluster.ring.is_home(from, key.token(), cx.n()) {
-            cx.startup.record_inherited(&siblings);
+            cx.startup.record_inherited(cx.env, &key, &siblings);
         }
         cx.merge(key, siblings, hint_home, Waiter::Write { from, op });
     }
