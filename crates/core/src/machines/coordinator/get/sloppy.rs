@@ -68,8 +68,9 @@ impl Get {
 
     /// Returns whether the homes have had enough time, so that the get makes do with other replies.
     pub(super) fn must_settle(&self, cx: &Cx) -> bool {
+        let is_reconnecting = cx.was_cut_off_since(self.timing.started_at) && cx.is_rejoining();
         // With R = 1, the client has asked for an answer even from a node that is cut off.
-        self.is_urgent(cx) && !(cx.was_cut_off_since(self.timing.started_at) && self.tally.needs().total > 1)
+        self.is_urgent(cx) && !(is_reconnecting && self.tally.needs().total > 1)
     }
 
     /// Returns whether a reply was late. The network may then be so slow that nobody answers a ping in time.
