@@ -212,6 +212,9 @@ impl ForwardedPuts {
         forward.put.may_be_applied |=
             matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
         let may_lag = error == ClientError::NotAMember;
+        if may_lag {
+            forward.put.adopt_lower_n(cx);
+        }
         if may_lag && !forward.lagging.contains(&from) {
             forward.lagging.push(from);
             forward.candidates.insert(0, from);
@@ -311,6 +314,11 @@ impl ForwardedPuts {
         if forward.candidates.is_empty() {
             // The offers may have been lost.
             forward.candidates = forward.undecided.iter().rev().copied().collect();
+            if forward.candidates.iter().all(|node| cx.env.cluster.is_gone(*node)) {
+                // Former members never answer, and this node would be a candidate if its disk had not failed.
+                self.fail(cx, op, ClientError::StorageFailed);
+                return None;
+            }
         }
         self.try_next(cx, op)
     }

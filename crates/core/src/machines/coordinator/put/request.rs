@@ -85,6 +85,15 @@ impl PutRequest {
         true
     }
 
+    /// Adopts today's N if an increase has been cancelled since, and W still fits. Other nodes decline a put
+    /// with a higher N than theirs.
+    pub fn adopt_lower_n(&mut self, cx: &Cx) {
+        let needs = Needs { n: self.needs.n.min(cx.n()), ..self.needs };
+        if needs.validate_for(cx.n()).is_ok() {
+            self.needs = needs;
+        }
+    }
+
     /// Returns the `answer` of another coordinator, or a timeout if it has too few copies for a higher N.
     pub fn acknowledgement(mut self, cx: &Cx, answer: Answer) -> Result<Answer, ClientError> {
         let got = u8::try_from(answer.by.len()).unwrap_or(u8::MAX);

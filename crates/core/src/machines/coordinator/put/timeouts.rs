@@ -61,7 +61,9 @@ impl Puts {
         // A put with a long timeout must not hold up a ring change.
         let is_overdue = cx.time().since(put.started_at) >= cx.env.config.request_timeout;
         let silent_nodes = put.must_move_fallback(cx);
-        if (is_overdue || put.next_needs().is_some()) && self.restart_if_outdated(cx, op) {
+        // No fallback can stand in for a former home in a strict quorum.
+        let lacks_homes = put.request.needs.homes_min() > 0 && !put.is_met() && put.is_urgent(cx);
+        if (is_overdue || lacks_homes || put.next_needs().is_some()) && self.restart_if_outdated(cx, op) {
             return Vec::new();
         }
         if silent_nodes.is_some_and(|nodes| self.restart(cx, op, &nodes)) {
