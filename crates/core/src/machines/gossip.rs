@@ -310,6 +310,7 @@ impl Gossip {
                 self.on_digest(cx, from, digest, PeerData::reported(ready, !is_lost), None);
             }
             MembershipMessage::Greeting { digest, ready, whole, mine, yours } => {
+                self.marks.note_boot(from, mine);
                 if !ready && cx.startup.is_serving() {
                     // The peer is waiting to hear what others remember of its store. Send that even if the
                     // digests differ, because `on_digest` then sends only the cluster state.

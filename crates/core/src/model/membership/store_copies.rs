@@ -79,6 +79,13 @@ impl StoreMarks {
         }
     }
 
+    /// Records which boot a known store is in, so that [`of`](Self::of) chooses among all earlier ones.
+    pub fn note_boot(&mut self, node: NodeId, mark: StoreMark) {
+        if let Some(known) = self.0.get_mut(&node).filter(|known| known.last.store == mark.store) {
+            known.last = mark;
+        }
+    }
+
     /// Forgets what `node` contained before its current boot. It knows that it has lost data, and may
     /// continue with the rest.
     pub fn forget_earlier_boots(&mut self, node: NodeId) {
