@@ -316,7 +316,10 @@ impl Simulator<'_> {
             }
             let tracked = connection.written.pop_front().expect("a message arrives once");
             if received.priority == Priority::Background {
-                self.with_link((to, from), |_, back| back.sender.on_background_request(&message));
+                self.with_link((to, from), |_, back| {
+                    back.sender.on_background_request(&message);
+                    back.oracle.on_background_request(&message);
+                });
             }
             let delta_bytes = NonZeroU32::new(received.bytes as u32).filter(|_| received.encoding.is_none());
             self.arrive(link.ends, tracked, delta_bytes, message);

@@ -7,6 +7,7 @@
 
 use cartwheel_check::{Skip, ViolationKind};
 use cartwheel_core::internal::{Message, QueuedValues};
+use cartwheel_core::message::ReplicaMessage;
 use cartwheel_core::version::Siblings;
 use cartwheel_link::{Limits, Priority};
 use cartwheel_wire::{DeltaWriter, encode_message};
@@ -28,11 +29,31 @@ const OVERSHOOT: u64 = 4;
 
 impl LinkOracle {
     pub fn new(ends: (NodeIndex, NodeIndex), limits: Limits, bandwidth_kib: u64) -> Self {
-        Self { ends, limits, bandwidth_kib, free_ns: 0, longest_delay_ns: 0, blocked_until_ns: u64::MAX }
+        Self {
+            ends,
+            limits,
+            bandwidth_kib,
+            free_ns: 0,
+            longest_delay_ns: 0,
+            blocked_until_ns: u64::MAX,
+            background_reads: Vec::new(),
+        }
+    }
+
+    pub fn on_background_request(&mut self, message: &Message) {
+        if let Message::Replica(ReplicaMessage::Read { op, .. }) = message {
+            self.background_reads.push(*op);
+        }
     }
 
     /// Returns the turn of `message` if it is small.
     pub fn on_queued(&mut self, now_ns: u64, message: &Message, priority: Priority) -> Option<Turn> {
+        if let Message::Replica(ReplicaMessage::ReadReply { op, .. }) = message
+            && let Some(index) = self.background_reads.iter().position(|read| read == op)
+        {
+            self.background_reads.swap_remove(index);
+            return None;
+        }
         if self.bandwidth_kib == 0 || priority == Priority::Background {
             return None;
         }
@@ -124,5 +145,24 @@ impl LinkOracle {
 
     fn time_ns(&self, bytes: u64) -> u64 {
         bytes * 1_000_000_000 / (self.bandwidth_kib * 1_024)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_core::id::OpId;
+
+    use super::*;
+    use crate::oracles::test_history::key;
+
+    #[test]
+    fn only_the_reply_to_a_background_read_may_wait() {
+        let mut oracle = LinkOracle::new((NodeIndex::FIRST, NodeIndex::FIRST), Limits::default(), 100);
+        oracle.on_background_request(&Message::Replica(ReplicaMessage::Read { op: OpId(1), key: key() }));
+        for (op, is_checked) in [(2, true), (1, false), (1, true)] {
+            let reply =
+                Message::Replica(ReplicaMessage::ReadReply { op: OpId(op), result: Ok(Siblings::default()) });
+            assert_eq!(oracle.on_queued(0, &reply, Priority::Foreground).is_some(), is_checked);
+        }
     }
 }

@@ -56,6 +56,8 @@ struct Account {
     /// The entries that were written with a TTL.
     expiring: Entries,
     is_pruned: bool,
+    /// The nodes whose disks a fault has replaced with older ones.
+    outdated_disks: BTreeSet<NodeId>,
     /// The context of the last write.
     seen: VersionVector,
     /// The nodes that started a get since the in-flight write, or one of unknown outcome, was sent.
@@ -111,6 +113,7 @@ impl LedgerOracle {
         let seen = read.context().0;
         let shown = entries::of(&read.siblings);
         let mut stored = snapshot.all_copies(key).flat_map(Siblings::versions);
+        let has_hidden_delete = account.has_hidden_delete(snapshot, key, read);
         let is_current = !account.is_in_doubt && stored.all(|version| seen.contains(version.dot));
         let claims = &mut account.claims;
         let mut pending = Claims::default();
@@ -140,8 +143,8 @@ impl LedgerOracle {
                 account.imported |= exported;
                 // If a value still exists somewhere, the import may race with an in-flight delete.
                 let is_deleted = !account.is_in_doubt && !snapshot.all_copies(key).any(Siblings::is_found);
-                let is_whole =
-                    read.siblings.is_empty() || matches!(intent, Intent::Import(_, Outcome::Undeleted));
+                let is_whole = (read.siblings.is_empty() && !has_hidden_delete)
+                    || matches!(intent, Intent::Import(_, Outcome::Undeleted));
                 pending.present = if is_deleted && is_whole { exported } else { 0 };
             }
             Intent::DoubtfulImport(exported) => {
@@ -235,9 +238,10 @@ impl LedgerOracle {
         is_hit: impl Fn(&Key) -> bool,
         findings: &mut Findings,
     ) {
-        for (key, Account { claims, pending, imported, .. }) in
+        for (key, Account { claims, pending, imported, outdated_disks: outdated, .. }) in
             self.0.iter_mut().filter(|(key, _)| is_hit(key))
         {
+            outdated.clone_from(outdated_disks);
             let stored = merged(snapshot.readable_copies(key));
             let left = entries_that_may_remain(&stored, snapshot.copies_in_flight(key));
             let copied = entries_that_must_remain(&snapshot.usable_copies(key, outdated_disks), *imported);
@@ -302,6 +306,12 @@ impl LedgerOracle {
 }
 
 impl Account {
+    /// Returns whether a tombstone exists that `read` could not find, because only outdated disks have replied.
+    fn has_hidden_delete(&self, snapshot: &ClusterSnapshot<'_>, key: &Key, read: &Answer) -> bool {
+        read.by.iter().all(|node| self.outdated_disks.contains(node))
+            && snapshot.all_copies(key).any(|copy| !copy.is_empty())
+    }
+
     /// If the coordinator's copy had missed a delete, the entries that it `held` survive along with a new
     /// increment or grow-only element. However, a home with a pending hint must at least have tried to read
     /// the key first, unless its stale disk says that there is no other member to ask.
@@ -521,6 +531,23 @@ mod tests {
             let usable = snapshot.usable_copies(key, &all);
             assert!(!usable.is_empty());
             assert_eq!(usable, Vec::from_iter(snapshot.readable_copies(key)));
+        });
+    }
+
+    #[test]
+    fn an_import_may_miss_a_delete_only_if_all_replies_came_from_outdated_disks() {
+        crate::oracles::test_history::with_running_cluster(|snapshot| {
+            let stored = snapshot.disks().flat_map(Disk::keys).next().expect("a key was written");
+            let account = Account { outdated_disks: [NodeId(1)].into(), ..Account::default() };
+            let read = |by: &[NodeId]| Answer {
+                siblings: Siblings::default(),
+                seen: None,
+                dot: None,
+                by: by.to_vec(),
+            };
+            assert!(account.has_hidden_delete(snapshot, stored, &read(&[NodeId(1)])));
+            assert!(!account.has_hidden_delete(snapshot, stored, &read(&[NodeId(1), NodeId(2)])));
+            assert!(!account.has_hidden_delete(snapshot, &Key::new(b"no", b"copy"), &read(&[NodeId(1)])));
         });
     }
 }

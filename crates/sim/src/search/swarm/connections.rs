@@ -4,6 +4,7 @@
 use super::shapes::write_busily;
 use super::small_limits::is_light;
 use super::{large_values, pick};
+use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::{DiskSpec, FurtherNetworkKeys, KindSpec, NetworkSpec, Probability, Span, TypeSpec};
 use crate::streams::Stream;
@@ -25,7 +26,11 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     use_streams(&mut scenario.network);
     scenario.network.bandwidth_kib = scenario.network.bandwidth_kib.max(100);
     let is_padded = scenario.further.workload.value_bytes.is_some();
+    // A rollback is survivable only after N has been raised, which a saturated link would delay.
+    let must_grow_in_time = scenario.fault.iter().any(|fault| matches!(fault, Fault::RaiseN { .. }))
+        && scenario.fault.iter().any(|fault| matches!(fault, Fault::RollBack { .. }));
     match scenario.workload.kind {
+        _ if must_grow_in_time => {}
         KindSpec::DataTypes { of: TypeSpec::Set | TypeSpec::Map, .. } if !is_padded => {
             large_values::draw(stream, scenario);
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::BytesMut;
+use cartwheel_core::id::OpId;
 use cartwheel_core::internal::Message;
 use cartwheel_core::time::Instant;
 use cartwheel_link::{
@@ -118,6 +119,8 @@ pub struct LinkOracle {
     pub(crate) longest_delay_ns: u64,
     /// Until this time, a pause, a cut or a missing connection may have held messages back.
     pub(crate) blocked_until_ns: u64,
+    /// The peer's unanswered background reads, whose replies may wait too.
+    pub(crate) background_reads: Vec<OpId>,
 }
 
 /// When a small message was queued, and when it is due to be sent.
