@@ -59,7 +59,8 @@ pub(crate) async fn watch(
     let mut backoff = RETRY_MIN;
     loop {
         _ = tokio::time::timeout(pause, peer.clock_doubted()).await;
-        if !peer.is_connected() {
+        // A former member's address may belong to its successor, which would reject the inquiry.
+        if !peer.is_connected() || credentials.saved_cluster.has_left(&peer.name) {
             pause = RETRY_MAX;
             continue;
         }

@@ -28,6 +28,10 @@ impl SavedCluster {
         self.load()?.id()
     }
 
+    pub fn has_left(&self, node: &str) -> bool {
+        self.load().is_some_and(|cluster| cluster.is_gone(NodeId::from_name(node)))
+    }
+
     /// Returns whether `node` has been a member of this cluster with the store in `boot`. Such a node belongs
     /// to this cluster, whatever identity it reports.
     pub fn knows_store(&self, node: &str, boot: Option<BootId>) -> bool {
