@@ -2,7 +2,7 @@
 # Tests all Python and JavaScript: the wheel, and the pages in a browser.
 #
 #   ci/scripts.sh
-#   ci/scripts.sh client     tests only the Python client, from its source and against $CARTWHEEL_BINARY
+#   ci/scripts.sh client     tests only the Python client, from its source, on real nodes of $CARTWHEEL_BINARY
 #   ci/scripts.sh ray        installs Ray under target/, and compares a sweep on a local Ray with one in a single process
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -13,7 +13,7 @@ PATH=$tools/bin:$PATH
 
 if [ "${1-}" = client ]; then
   PYTHONPATH=$PWD/python/src exec pytest --quiet --timeout 600 -p no:cacheprovider \
-    python/tests/test_{calls,client,hostile,retries,retry_table,update}.py
+    python/tests/test_{client,table,update}.py -k "not simulat"
 fi
 
 rm -rf "$tools/wheels"
