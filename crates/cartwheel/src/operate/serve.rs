@@ -200,7 +200,7 @@ fn quarantine_data(settings: &Settings, seen: u64, number: u64) -> Result<()> {
     tracing::warn!(
         "{data} lacks writes that, according to its peers, it had at start {seen}: it is a \
                     stale copy, or its disk has lost data. This was start {number}. The directory is \
-                    quarantined as {aside}, and the node will fetch its data from its peers"
+                    quarantined as {aside}. If the node is still a member, it will fetch its data from its peers"
     );
     Ok(())
 }

@@ -173,11 +173,11 @@ fn summary(seed: u64, shrunk: &Shrunk) -> String {
     let size = match runs {
         ..=2 => format!("not at all: the file contains the whole run of seed {seed}"),
         _ => format!(
-            "seed {seed} to {}, {} and {} in {} of simulated time",
+            "seed {seed} to {}, {} and {}, which start within {:.3} s",
             counted(scenario.cluster.nodes as usize, "node"),
             counted(scenario.fault.len(), "fault"),
             counted(scenario.visit.len(), "visit"),
-            scenario.duration
+            std::time::Duration::from_nanos(scenario.duration.ns()).as_secs_f64()
         ),
     };
     let limit = if shrunk.is_cut_short { "; the search was cut short, so try a longer --shrink" } else { "" };

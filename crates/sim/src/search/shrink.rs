@@ -193,6 +193,21 @@ impl<'a> Search<'a> {
             }
             self.effort += 1;
         }
+        self.restore_settle_time();
+    }
+
+    /// Undoes the shortening of `settle` if the result fails additional checks because of it.
+    fn restore_settle_time(&mut self) {
+        let failed_checks =
+            |report: &Report| report.expectations.iter().filter(|expected| !expected.holds).count();
+        if self.best.settle < self.settle && failed_checks(&self.report) > 1 {
+            let patient = Scenario { settle: self.settle, ..self.best.clone() };
+            let (fails, report) = (self.trial)(&patient, self.seed);
+            if fails && failed_checks(&report) < failed_checks(&self.report) {
+                self.best = patient;
+                self.report = report;
+            }
+        }
     }
 
     /// Returns whether one dimension of the scenario is larger than a person can easily understand.

@@ -152,7 +152,11 @@ impl State {
     pub fn names(&self) -> String {
         let name = |(write, version): (&Option<WriteId>, &Version)| {
             let name = write.map_or_else(|| version.dot.to_string(), |write| write.to_string());
-            if version.value == Value::Tombstone { format!("the delete {name}") } else { name }
+            match version.value {
+                Value::Tombstone if version.has_expired() => format!("the expired {name}"),
+                Value::Tombstone => format!("the delete {name}"),
+                _ => name,
+            }
         };
         let names = join(self.writes.iter().zip(self.siblings.versions()).map(name), "+");
         if names.is_empty() { "nothing".into() } else { names }

@@ -138,7 +138,7 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
         } else if node.fetched < node.to_fetch {
             format!("{name} has fetched {} of {} partitions", node.fetched, node.to_fetch)
         } else if node.handoff_open > 0 {
-            format!("{name} has {} partitions to scan", node.handoff_open)
+            format!("{name} has {} to scan", counted(node.handoff_open, "partition"))
         } else if member.status == "leaving" {
             format!("{name} has not left yet")
         } else if !node.is_idle {

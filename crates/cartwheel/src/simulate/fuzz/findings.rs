@@ -154,6 +154,7 @@ impl<'a> Findings<'a> {
         }
         if let Some(ShrunkFile { file, replay, summary, .. }) = &failure.shrunk {
             lines.push(format!("shrunk {summary}\nfile: {file}\nreplay: {replay}"));
+            lines.push("the writes and times below are those of the shrunk run".into());
         }
         lines.extend(failure.why.iter().map(Cause::to_string));
         if let Some(group) = self.group_led_by(failure) {

@@ -6,6 +6,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::internal::Event;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::ring::Token;
+use cartwheel_core::version::SIBLINGS_MAX;
 use tokio::time::Instant;
 
 /// The logger for the core's events. Per-request events are only logged at the `debug` and `trace` levels.
@@ -57,7 +58,7 @@ impl EventLog {
                     seen,
                     number,
                     "this data directory lacks writes that peers know it had: it is a stale copy, or its \
-                     disk lost data. The node serves no requests until it has asked them. It keeps a \
+                     disk lost data. The node serves no requests until it has asked them. A member keeps a \
                      copy that is newer than all reaped tombstones, and fetches the rest. It quarantines \
                      an older one once the other members have all their data"
                 );
@@ -101,7 +102,7 @@ impl EventLog {
                         %key,
                         bytes,
                         "siblings pile up: clients write without the context of a read; at \
-                         siblings_bytes_max such writes are refused"
+                         siblings_bytes_max or {SIBLINGS_MAX} siblings, such writes are refused"
                     );
                 }
             }
