@@ -119,8 +119,11 @@ impl Machines {
             }
             (ReadPurpose::Refused, Err(error)) => self.fail_unread_change(cx, caller, &put, error),
             // This node was cut off, so its copy is stale, and the homes are about to be reachable again.
-            (ReadPurpose::CatchUp { began_at }, Err(_)) if cx.was_cut_off_since(began_at) => {
-                self.coordinate(cx, caller, put);
+            // Over a one-way link it always seems so, and further reads would leave no time to write.
+            (ReadPurpose::CatchUp { began_at }, Err(_))
+                if cx.was_cut_off_since(began_at) && !put.has_repeated_read =>
+            {
+                self.coordinate(cx, caller, PutRequest { has_repeated_read: true, ..put });
             }
             (ReadPurpose::CatchUp { .. }, Err(_)) => self.change_without_read(cx, caller, put),
         }

@@ -33,6 +33,8 @@ pub(crate) struct PutRequest {
     /// Whether this node has read the key from the other homes for this data type operation, or has started
     /// to.
     pub has_read: bool,
+    /// Whether that read has been repeated because this node was cut off.
+    pub has_repeated_read: bool,
     /// Whether this node has already removed the key's expired values to make room for this put.
     pub has_expired_values: bool,
     /// Whether this node coordinates the put only if no other node accepts it. It then waits for its store,
@@ -57,6 +59,7 @@ impl PutRequest {
             expires_at,
             may_be_applied: false,
             has_read: false,
+            has_repeated_read: false,
             has_expired_values: false,
             is_last_resort: false,
         }
