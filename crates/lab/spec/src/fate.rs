@@ -165,6 +165,9 @@ impl History {
             *fate = if write.is_change() { Fate::Gone } else { fate_at(write, now) };
         }
         self.renew(&self.ids().collect(), now, Fate::Live, &mut fates);
+        // A change that may not have taken effect may not have ended the earlier ones either.
+        let certain = self.ids().filter(|&id| self.writes[id].is_certain).collect();
+        self.renew(&certain, now, Fate::Either, &mut fates);
         for id in self.ids().rev().filter(|&id| self.writes[id].is_change()) {
             let write = &self.writes[id];
             let fate = fates[id].min(Fate::of(write.is_certain && !withdrawable.contains(id), true));

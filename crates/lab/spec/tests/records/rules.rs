@@ -69,6 +69,20 @@ fn a_data_type_lives_on_only_if_it_is_changed_in_time() {
 }
 
 #[test]
+fn a_data_type_outlives_its_last_change_only_if_that_may_not_have_taken_effect() {
+    for is_certain in [false, true] {
+        let history = &mut History::default();
+        let first = change(history, Change::Count(1), &[], None);
+        write(history, Action::Change(Vec::new(), Change::Count(10)), &[first], |write| {
+            write.expires = Some(NOW / 2);
+            write.is_certain = is_certain;
+        });
+        assert_eq!(allows(history, &[], 1), !is_certain);
+        assert!(allows(history, &[], 0) && !allows(history, &[], 11));
+    }
+}
+
+#[test]
 fn a_bucket_with_one_value_shows_the_latest() {
     let history = &mut History::default();
     write(history, Action::Put, &[], |_| {});

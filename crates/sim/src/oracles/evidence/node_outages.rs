@@ -64,6 +64,10 @@ impl NodeOutages {
         self.nodes[node.position()].starting_since_ns.get_or_insert(at_ns);
     }
 
+    pub fn is_starting(&self, node: NodeIndex) -> bool {
+        self.nodes[node.position()].starting_since_ns.is_some()
+    }
+
     /// Tracks startup, which a node's first input marks.
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let at_ns = snapshot.at_ns;
@@ -82,7 +86,7 @@ impl NodeOutages {
         let process = &snapshot.processes[node.position()];
         let Some((status, up_ns)) = process.status().zip(process.up_since(snapshot.at_ns)) else { return };
         // A first start waits for other nodes, however long they take.
-        let is_new = process.starts == 1 && self.nodes[node.position()].starting_since_ns.is_some();
+        let is_new = process.starts == 1 && self.is_starting(node);
         if status.serves() || is_new || self.has_clones {
             return;
         }

@@ -56,6 +56,9 @@ struct Account {
     /// The entries that were written with a TTL.
     expiring: Entries,
     is_pruned: bool,
+    was_reaped: bool,
+    /// The entries on the stale disks that were kept after the key had been reaped.
+    revived: Entries,
     /// The nodes whose disks a fault has replaced with older ones.
     outdated_disks: BTreeSet<NodeId>,
     /// The context of the last write.
@@ -217,7 +220,10 @@ impl LedgerOracle {
     }
 
     pub fn on_reaped(&mut self, key: &Key) {
-        self.0.get_mut(key).into_iter().for_each(|account| account.is_in_doubt = false);
+        if let Some(account) = self.0.get_mut(key) {
+            account.is_in_doubt = false;
+            account.was_reaped = true;
+        }
     }
 
     pub fn on_acknowledged(&mut self, key: &Key) {
@@ -261,8 +267,11 @@ impl LedgerOracle {
         node: NodeId,
         findings: &mut Findings,
     ) {
-        for (key, Account { claims, .. }) in &mut self.0 {
+        for (key, Account { claims, was_reaped, revived, .. }) in &mut self.0 {
             let kept = entries::of(snapshot.disk(node).read(key));
+            if *was_reaped {
+                *revived |= kept;
+            }
             let returning = claims.absent & kept & entries::of(&merged(snapshot.readable_copies(key)));
             if returning != 0 {
                 findings.exempt(Exemption::OldDataKept);
@@ -272,12 +281,16 @@ impl LedgerOracle {
     }
 
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
-        for (key, Account { claims, is_pruned, .. }) in
+        for (key, account @ Account { claims, is_pruned, .. }) in
             self.0.iter().filter(|(_, account)| !account.is_shared)
         {
             let held = entries::of(&held_by_members(snapshot, key));
             let present = if findings.one_value.contains(key) { claims.latest } else { claims.present };
             let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) { 0 } else { claims.absent };
+            let doubled = held & DOUBLED & !account.may_count_twice();
+            if doubled != held & DOUBLED {
+                findings.exempt(Exemption::OldDataKept);
+            }
             for (promise, cases, wrong, what) in [
                 (
                     Promise::DurableAck,
@@ -286,7 +299,7 @@ impl LedgerOracle {
                     "is gone, although it was written or imported",
                 ),
                 (Promise::NoResurrect, absent, absent & held, "is back, although it was deleted or replaced"),
-                (Promise::OncePerRequest, 0, held & DOUBLED, "is counted twice"),
+                (Promise::OncePerRequest, 0, doubled, "is counted twice"),
             ] {
                 findings.count(promise, cases.count_ones() as usize);
                 if wrong != 0 {
@@ -306,6 +319,12 @@ impl LedgerOracle {
 }
 
 impl Account {
+    /// Returns the bits of [`DOUBLED`] for the deleted entries that both an import and a stale disk have
+    /// brought back.
+    fn may_count_twice(&self) -> Entries {
+        (self.revived | self.revived << 1) & (self.imported << 1) & DOUBLED
+    }
+
     /// Returns whether a tombstone exists that `read` could not find, because only outdated disks have replied.
     fn has_hidden_delete(&self, snapshot: &ClusterSnapshot<'_>, key: &Key, read: &Answer) -> bool {
         read.by.iter().all(|node| self.outdated_disks.contains(node))
@@ -549,5 +568,11 @@ mod tests {
             assert!(!account.has_hidden_delete(snapshot, stored, &read(&[NodeId(1), NodeId(2)])));
             assert!(!account.has_hidden_delete(snapshot, &Key::new(b"no", b"copy"), &read(&[NodeId(1)])));
         });
+    }
+
+    #[test]
+    fn an_entry_may_count_twice_only_if_it_was_both_imported_and_revived() {
+        let account = Account { imported: 0b01_01_00_01, revived: 0b10_01_01_00, ..Account::default() };
+        assert_eq!(account.may_count_twice(), 0b10_10_00_00);
     }
 }

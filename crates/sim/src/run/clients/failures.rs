@@ -111,10 +111,11 @@ impl Simulator<'_> {
         let needs = [call.needs.unwrap_or(needs), needs];
         let most = |of: fn(&Needs) -> u8| of(&needs[0]).max(of(&needs[1]));
         let cluster = status.cluster();
-        // A node that is down still counts as a member. One that is running but not serving has left, or is
-        // not ready.
+        // A peer that is down or starting still counts as a member, because a request may wait for it.
         let is_member = |node: NodeIndex| {
-            cluster.is_active(node.id()) && nodes[node].status().is_none_or(|status| status.serves())
+            let is_starting = node != call.node && self.oracle.node_outages.is_starting(node);
+            cluster.is_active(node.id())
+                && (is_starting || nodes[node].status().is_none_or(|status| status.serves()))
         };
         // A member that has handed off everything does not accept new writes on behalf of a failing disk.
         let is_drained = |node: NodeIndex| {
