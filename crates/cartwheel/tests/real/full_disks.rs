@@ -220,7 +220,9 @@ fn free_bytes(path: &Path) -> u64 {
 fn long_keys_that_expire_leave_the_reserve_free() {
     assert_reserve_holds(|node, number| {
         let path = format!("/buckets/b/keys/{}", noise(number, 8_000));
-        is_stored(node, &format!("{path}?ttl=1"), "v").then_some(path)
+        // If all keys expired, reaping could keep up with a slow writer, and the disk would never fill.
+        let query = if number % 2 == 0 { "?ttl=1" } else { "" };
+        is_stored(node, &format!("{path}{query}"), "v").then_some(path)
     });
 }
 
