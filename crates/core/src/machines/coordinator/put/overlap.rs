@@ -52,7 +52,9 @@ impl Put {
         let waited = cx.time().since(*self.met_sloppily_at.get_or_insert(cx.time()));
         let liveness = &cx.env.liveness;
         let is_unaware = |home: NodeId| {
-            let has_noticed = liveness.ignores_pings(home) && cx.silence_of(home) >= delete_delay(cx);
+            // After a long read, waiting for the failure detector too would use up the caller's time.
+            let is_down = liveness.ignores_pings(home) || self.is_urgent(cx);
+            let has_noticed = is_down && cx.silence_of(home) >= delete_delay(cx);
             !has_noticed && !liveness.refuses_connections(home) && !cx.env.cluster.is_gone(home)
         };
         let must_warn = self.deletes_data_type

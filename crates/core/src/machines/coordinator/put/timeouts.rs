@@ -124,7 +124,7 @@ impl Put {
     }
 
     /// Returns whether a caller has used half of its time, after which the budget for resends is ignored.
-    fn is_urgent(&self, cx: &Cx) -> bool {
+    pub(super) fn is_urgent(&self, cx: &Cx) -> bool {
         self.callers.iter().any(|waiting| cx.is_urgent(self.started_at, waiting.expires_at))
     }
 
