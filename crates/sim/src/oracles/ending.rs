@@ -252,7 +252,7 @@ impl Oracle {
         self.findings.count(Promise::RingConverge, 1);
         self.findings.count(Promise::Placement, 1);
         self.data_types.finish(snapshot, ring, &mut self.findings);
-        self.ledger.finish(snapshot, &mut self.findings);
+        self.ledger.finish(snapshot, self.data_types.settings.names_remembered, &mut self.findings);
         for node in NodeIndex::all(snapshot.processes.len()) {
             self.check_trees(snapshot, node, "at the end");
         }

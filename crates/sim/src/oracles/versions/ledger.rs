@@ -53,6 +53,9 @@ struct Account {
     /// The entries whose writes were retried. An attempt can still reach a node after the entry was deleted
     /// and reaped.
     repeated: Entries,
+    /// The entries that a coordinator has added, and those that a second one has added without knowing that.
+    applied: Entries,
+    applied_apart: Entries,
     /// The entries that were written with a TTL.
     expiring: Entries,
     is_pruned: bool,
@@ -191,8 +194,10 @@ impl LedgerOracle {
             account.on_merge(siblings);
         }
         let Some(write) = update.write() else { return };
-        let applied_again =
-            account.claims.absent & account.repeated & entries::of(after) & !entries::of(before);
+        let added = entries::of(after) & !entries::of(before);
+        account.applied_apart |= account.applied & added;
+        account.applied |= added;
+        let applied_again = account.claims.absent & account.repeated & added;
         if applied_again != 0 {
             findings.exempt(Exemption::RepeatedByClient);
             account.claims.absent &= !applied_again;
@@ -280,16 +285,23 @@ impl LedgerOracle {
         }
     }
 
-    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+    /// Checks the final state, given that counters remember `names_max` request IDs.
+    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, names_max: usize, findings: &mut Findings) {
         for (key, account @ Account { claims, is_pruned, .. }) in
             self.0.iter().filter(|(_, account)| !account.is_shared)
         {
             let held = entries::of(&held_by_members(snapshot, key));
             let present = if findings.one_value.contains(key) { claims.latest } else { claims.present };
             let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) { 0 } else { claims.absent };
-            let doubled = held & DOUBLED & !account.may_count_twice();
-            if doubled != held & DOUBLED {
-                findings.exempt(Exemption::OldDataKept);
+            let mut doubled = held & DOUBLED;
+            for (excused, exemption) in [
+                (account.revived_beside_import(), Exemption::OldDataKept),
+                (account.forgotten_retries(names_max), Exemption::RepeatedByClient),
+            ] {
+                if doubled & excused != 0 {
+                    findings.exempt(exemption);
+                    doubled &= !excused;
+                }
             }
             for (promise, cases, wrong, what) in [
                 (
@@ -321,8 +333,16 @@ impl LedgerOracle {
 impl Account {
     /// Returns the bits of [`DOUBLED`] for the deleted entries that both an import and a stale disk have
     /// brought back.
-    fn may_count_twice(&self) -> Entries {
+    fn revived_beside_import(&self) -> Entries {
         (self.revived | self.revived << 1) & (self.imported << 1) & DOUBLED
+    }
+
+    /// Returns the bits of [`DOUBLED`] for the retried entries whose request IDs a counter may have forgotten
+    /// before the attempts met.
+    fn forgotten_retries(&self, names_max: usize) -> Entries {
+        let newest_first = (0..entries::ENTRIES_MAX).rev().map(entries::entry);
+        let displaced: Entries = newest_first.filter(|entry| self.applied & entry != 0).skip(names_max).sum();
+        (displaced & self.repeated & self.applied_apart) << 1
     }
 
     /// Returns whether a tombstone exists that `read` could not find, because only outdated disks have replied.
@@ -526,7 +546,7 @@ mod tests {
                 .filter(|_| is_wiped)
                 .for_each(|process| process.disk = process.new_disk());
             let mut findings = Findings::default();
-            simulator.inform(|oracle, snapshot| oracle.ledger.finish(snapshot, &mut findings));
+            simulator.inform(|oracle, snapshot| oracle.ledger.finish(snapshot, usize::MAX, &mut findings));
             assert_eq!(findings.examples(Promise::DurableAck).is_empty(), !is_wiped);
         }
     }
@@ -573,6 +593,19 @@ mod tests {
     #[test]
     fn an_entry_may_count_twice_only_if_it_was_both_imported_and_revived() {
         let account = Account { imported: 0b01_01_00_01, revived: 0b10_01_01_00, ..Account::default() };
-        assert_eq!(account.may_count_twice(), 0b10_10_00_00);
+        assert_eq!(account.revived_beside_import(), 0b10_10_00_00);
+    }
+
+    #[test]
+    fn a_retry_may_count_twice_only_if_it_was_applied_apart_and_its_id_was_displaced() {
+        let all = 0b01_01_01_01;
+        let account = Account {
+            applied: all,
+            repeated: 0b01_01_01_00,
+            applied_apart: 0b01_01_00_01,
+            ..Account::default()
+        };
+        assert_eq!(account.forgotten_retries(1), 0b00_10_00_00);
+        assert_eq!(account.forgotten_retries(2), 0);
     }
 }
