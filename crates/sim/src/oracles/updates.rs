@@ -276,6 +276,14 @@ impl Oracle {
         removal: Removal<'_>,
         receivers: &[Vec<NodeId>],
     ) {
+        if self.have_lost_record(removal, receivers) {
+            self.new_losses.push(Some(removal.key.clone()));
+        } else {
+            self.handoff.check_last_copy(snapshot, &self.known.losses, removal, &mut self.findings);
+        }
+    }
+
+    fn have_lost_record(&self, removal: Removal<'_>, receivers: &[Vec<NodeId>]) -> bool {
         let Removal { node, key, state, .. } = removal;
         let losses = &self.known.losses;
         let has_lost_it = |home: &NodeId| {
@@ -283,11 +291,7 @@ impl Oracle {
             losses.is_hit_since(0, *home, key)
                 && sent_ns().is_some_and(|ns| losses.is_hit_since(ns, *home, key))
         };
-        if receivers.iter().any(|homes| homes.iter().all(has_lost_it)) {
-            self.new_losses.push(Some(key.clone()));
-        } else {
-            self.handoff.check_last_copy(snapshot, losses, removal, &mut self.findings);
-        }
+        receivers.iter().any(|homes| homes.iter().all(has_lost_it))
     }
 
     fn on_ledger_update(
@@ -311,6 +315,15 @@ impl Oracle {
             && let Some(version) = change.siblings.versions().iter().find(|version| version.dot == dot)
         {
             self.log_version(snapshot.at_ns, key, write, before, version);
+        }
+        let receivers = match update {
+            Update::Settle { home, .. } => vec![vec![*home]],
+            Update::Drop { .. } if before.is_found() => snapshot.homes_by_ring(key),
+            _ => Vec::new(),
+        };
+        let removal = Removal { node: node.id(), key, state: before, requested_ns: snapshot.at_ns };
+        if self.have_lost_record(removal, &receivers) && snapshot.disk(node.id()).read(key).is_empty() {
+            self.new_losses.push(Some(key.clone()));
         }
         self.ledger.on_update(
             (snapshot, node.id()),
