@@ -105,7 +105,7 @@ pub(crate) struct Oracle {
     quorums: QuorumOracle,
     regular_reads: RegularOracle,
     overlap: OverlapOracle,
-    operator_acts: OperatorActOracle,
+    pub operator_acts: OperatorActOracle,
     placement: PlacementOracle,
     ring_converge: RingConvergeOracle,
     ring_steps: RingStepOracle,

@@ -1,7 +1,7 @@
 //! Part of `RingConverge`: an operator action that a node acknowledged takes effect, unless that node loses
 //! its disk or a later action overrides it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cartwheel_check::{Skip, ViolationKind};
@@ -23,6 +23,8 @@ pub struct OperatorActOracle {
     /// The state that each node had saved when it acknowledged an action, with the time.
     acknowledged: Vec<(NodeId, u64, Arc<Cluster>)>,
     was_cancel_tried: bool,
+    /// When a fault last destroyed the saved cluster state of each node.
+    state_lost_ns: BTreeMap<NodeId, u64>,
     /// The commits that make a member leave, on a node that knows an earlier leave was cancelled. A later
     /// cancel voids them.
     second_leaves: Vec<(NodeId, CallId, NodeId)>,
@@ -61,6 +63,11 @@ impl OperatorActOracle {
         }
     }
 
+    pub fn on_saved_state_lost(&mut self, at_ns: u64, node: NodeId) {
+        self.state_lost_ns.insert(node, at_ns);
+        self.second_leaves.retain(|(other, ..)| *other != node);
+    }
+
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, findings: &mut Findings) {
         // A run that did not settle is reported elsewhere.
         let mut serving = snapshot.statuses().filter(cartwheel_core::Status::serves);
@@ -86,7 +93,8 @@ impl OperatorActOracle {
             }
         }
         for (node, at_ns, saved) in &self.acknowledged {
-            if findings.skip_if(is_lost(*node), Skip::DataLost) {
+            if findings.skip_if(is_lost(*node) || self.state_lost_ns.get(node) >= Some(at_ns), Skip::DataLost)
+            {
                 continue;
             }
             findings.count(Promise::RingConverge, 1);
@@ -150,5 +158,21 @@ mod tests {
         after.members.update(NodeId(2), |member| member.status = MemberStatus::Leaving);
         let oracle = OperatorActOracle { was_cancel_tried: true, ..OperatorActOracle::default() };
         assert_eq!(oracle.find_lost_action(&after, &before), Some("a membership change"));
+    }
+
+    #[test]
+    fn only_a_later_loss_of_its_own_state_excuses_a_node() {
+        crate::oracles::test_history::with_running_cluster(|snapshot| {
+            let mut saved = Cluster::new_node(&Ring::new(&[NodeId(1)], 8, 1).unwrap(), 1);
+            saved.members.update(NodeId(99), |member| member.status = MemberStatus::Member);
+            for (lost_ns, node, violations) in [(11, 1, 0), (9, 1, 1), (11, 2, 1)] {
+                let mut oracle = OperatorActOracle::default();
+                oracle.acknowledged.push((NodeId(1), 10, Arc::new(saved.clone())));
+                oracle.on_saved_state_lost(lost_ns, NodeId(node));
+                let mut findings = Findings::default();
+                oracle.finish(snapshot, &Losses::default(), &mut findings);
+                assert_eq!(findings.violations(Promise::RingConverge).count, violations);
+            }
+        });
     }
 }

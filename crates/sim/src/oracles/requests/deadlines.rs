@@ -30,7 +30,7 @@ pub struct DeadlineOracle {
     forgotten_ns: u64,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Deadline {
     on_node: Instant,
     true_ns: u64,
@@ -55,8 +55,9 @@ impl DeadlineOracle {
             on_node: snapshot.monotonic_time(node) + time_left,
             true_ns: snapshot.at_ns.saturating_add(time_left.as_nanos() as u64),
         };
-        let latest = self.deadlines.get_or_default((node, request));
-        *latest = deadline.max(*latest);
+        let latest = self.deadlines.get_or_insert_with((node, request), || deadline);
+        // An earlier attempt may have been extended beyond this one.
+        *latest = Deadline { requested_ns: latest.requested_ns, ..deadline.max(*latest) };
     }
 
     /// Called when `node` starts the write on its store, or lets a peer start it within `time_given`.
@@ -115,6 +116,23 @@ mod tests {
             };
             assert!(!is_late(900, 0) && !is_late(400, 500));
             assert!(is_late(901, 0) && is_late(400, 501));
+        });
+    }
+
+    #[test]
+    fn only_a_transfer_after_the_first_attempt_excuses_a_late_write() {
+        with_running_cluster(|snapshot| {
+            let at = |ms: u64| ClusterSnapshot { at_ns: ms * 1_000_000, ..*snapshot };
+            for (transfer_ms, violations) in [(50, 1), (150, 0)] {
+                let mut oracle = DeadlineOracle::default();
+                oracle.on_in_transit(at(transfer_ms).at_ns, NodeId(1));
+                for ms in [100, 200] {
+                    oracle.on_request(&at(ms), NodeId(1), RequestId(1), Duration::from_millis(100));
+                }
+                let mut findings = Findings::default();
+                oracle.on_begun(&at(400), NodeId(1), RequestId(1), &key(), Duration::ZERO, &mut findings);
+                assert_eq!(findings.violations(Promise::Deadline).count, violations);
+            }
         });
     }
 }

@@ -170,6 +170,9 @@ impl Simulator<'_> {
             }
             _ => disk.damage(what, &mut draws),
         };
+        if what == DiskDamage::ClusterFile {
+            self.oracle.operator_acts.on_saved_state_lost(self.queue.now(), node.id());
+        }
         self.meter.count(Counter::DamagedDisks);
         self.report_loss(node, &loss);
     }
