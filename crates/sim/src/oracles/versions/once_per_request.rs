@@ -182,12 +182,15 @@ impl OncePerRequestOracle {
     /// Returns a version in `state`, and a later attempt of the same request that `state` has seen. A causal
     /// history with many attempt entries may have forgotten the attempt.
     pub fn find_earlier_attempt(&self, state: &Siblings) -> Option<(Dot, Dot)> {
-        let remembers = |dot: Dot| {
+        let capacity = self.retries_max.map_or(RETRIES_MIN, |max| max as usize);
+        // A history can cover a forgotten attempt through a later dot of its actor, without being full itself.
+        let may_forget =
+            || state.versions().iter().any(|version| version.past.attempt_entries().len() >= capacity);
+        let remembers = |request: RequestId, &(dot, number): &(Dot, u64)| {
             state.versions().iter().any(|version| {
                 version.dot == dot
                     || (version.past.contains(dot)
-                        && version.past.attempt_entries().len()
-                            < self.retries_max.map_or(RETRIES_MIN, |max| max as usize))
+                        && (version.past.attempt_of(request) >= number || !may_forget()))
             })
         };
         state
@@ -198,7 +201,8 @@ impl OncePerRequestOracle {
                 let attempts = self.numbered.get(&version.request)?;
                 let own =
                     attempts.iter().find(|(dot, _)| *dot == version.dot).map_or(0, |(_, number)| *number);
-                let (later, _) = attempts.iter().find(|(dot, number)| *number > own && remembers(*dot))?;
+                let (later, _) =
+                    attempts.iter().find(|attempt| attempt.1 > own && remembers(version.request, attempt))?;
                 Some((version.dot, *later))
             })
     }
@@ -227,10 +231,10 @@ impl OncePerRequestOracle {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::version::Policy;
+    use cartwheel_core::version::{Context, Policy};
 
     use super::*;
-    use crate::oracles::test_history::{dot, key};
+    use crate::oracles::test_history::{dot, key, siblings, version};
 
     fn issue(
         oracle: &mut OncePerRequestOracle,
@@ -334,5 +338,19 @@ mod tests {
         let mut oracle = OncePerRequestOracle::default();
         let skips = [2, 3, 3, 5].map(|attempt| oracle.skips_an_attempt(NodeId(1), RequestId(9), attempt));
         assert_eq!(skips, [false, false, false, true]);
+    }
+
+    #[test]
+    fn an_earlier_attempt_is_reported_unless_a_full_history_may_have_forgotten_its_retry() {
+        for (retries_max, remembered, is_reported) in [(1, 9, false), (2, 9, true), (1, 1, true)] {
+            let mut oracle =
+                OncePerRequestOracle { retries_max: Some(retries_max), ..OncePerRequestOracle::default() };
+            oracle.on_numbered_attempt(RequestId(1), dot(2, 1), 1);
+            let mut successor = version(dot(2, 2), &[dot(2, 1)], 2);
+            successor.past = Context(successor.past).with_attempt(RequestId(remembered), 1).0;
+            let state =
+                siblings(&[version(dot(1, 1), &[], 1), successor, version(dot(3, 1), &[dot(2, 1)], 3)]);
+            assert_eq!(oracle.find_earlier_attempt(&state).is_some(), is_reported);
+        }
     }
 }
