@@ -11,12 +11,26 @@ const BUILT_IN = new Set(
     .map((path) => basename(path, ".toml")),
 );
 const FILE = /^cat > (\S+) <<'?EOF'?\n([\s\S]*?)^EOF$/m.source;
-const EDIT = /^sed -i\S* 's\/([^/]*)\/([^/]*)\/' (\S+)$/m.source;
-const COMMAND = /^(?:cartwheel|cargo run --) (sim run|explore|sweep|fuzz --scenario|shrink --scenario) (\S+)(.*)$/m.source;
+const COMMAND = /^(?:cartwheel|cargo run --) (sim run|explore|sweep|fuzz|shrink)(?: --scenario)? (\S+)(.*)$/m.source;
+
+/**
+ * Applies the `--set` options to a scenario. Returns `undefined` unless each names exactly one of its lines.
+ * @param {string} text
+ * @param {string} options
+ */
+function withSettings(text, options) {
+  const lines = text.split("\n");
+  for (const [, key, value] of options.matchAll(/--set ([^=]+)=(\S+)/g)) {
+    const matching = lines.filter((line) => line.startsWith(`${key} = `));
+    if (matching.length !== 1 || !/^\d+$/.test(value)) return undefined;
+    lines[lines.indexOf(matching[0])] = `${key} = ${value}`;
+  }
+  return lines.join("\n");
+}
 
 /**
  * Returns a function that takes the code blocks of one page in order, and returns the links to put after each. It
- * follows the scenario files that the page writes and edits.
+ * follows the scenario files that the page writes.
  * @param {string} playground The playground's address, relative to the page.
  */
 export function runLinks(playground) {
@@ -25,12 +39,12 @@ export function runLinks(playground) {
   return (/** @type {string} */ block) => {
     const links = new Set();
     const script = block.startsWith("```sh\n") ? block.replaceAll("\\\n", " ") : "";
-    for (const match of script.matchAll(new RegExp([FILE, EDIT, COMMAND].join("|"), "gm"))) {
-      const [, written, content, pattern, replacement, edited, command, name, options] = match;
+    for (const match of script.matchAll(new RegExp([FILE, COMMAND].join("|"), "gm"))) {
+      const [, written, content, command, name, options] = match;
       if (written) files.set(written, content);
-      if (files.has(edited)) files.set(edited, files.get(edited)?.replace(new RegExp(pattern, "gm"), replacement) ?? "");
-      const text = files.get(name);
-      if (!command || !(text || BUILT_IN.has(name)) || /^file\b/m.test(text ?? "")) continue;
+      if (!command || !(files.has(name) || BUILT_IN.has(name))) continue;
+      const text = withSettings(files.get(name) ?? "", command === "sweep" ? "" : options);
+      if (text === undefined || /^file\b/m.test(text)) continue;
       // A campaign starts at seed 0.
       const seed = /--seed (\d+)/.exec(options)?.[1] ?? (command.startsWith("fuzz") ? "0" : "");
       const flaw = /--flaw (\S+)/.exec(options)?.[1] ?? "";
