@@ -183,6 +183,10 @@ fn a_trace_in_parts_equals_the_whole_one() {
         observers.on_recording = Some(&mut on_recording);
         scenario.run_observed(3, observers);
         writer.finish(&mut streamed).unwrap();
+        let [whole, streamed] = [whole, streamed].map(|bytes| String::from_utf8(bytes).unwrap());
+        for (expected, line) in whole.lines().zip(streamed.lines()) {
+            assert_eq!(line, expected);
+        }
         assert!(parts > 1 && whole == streamed, "{format:?} in {parts} parts");
     }
 }

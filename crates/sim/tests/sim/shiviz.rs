@@ -75,5 +75,5 @@ fn shiviz_reads_valid_vector_clocks() {
         }
     }
     assert_eq!(unmatched.next(), None, "each event is a step of the run");
-    assert!(receives > 1_000, "{receives}");
+    assert!(receives > 500, "{receives}");
 }

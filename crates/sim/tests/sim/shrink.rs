@@ -70,7 +70,7 @@ fn shrinking_keeps_a_rare_coincidence() {
 #[test]
 #[ignore = "second tier: slow"]
 fn a_cluster_without_fallbacks_keeps_its_homes() {
-    check_shrinking(Flaw::ClaimIgnoresWrap, swarm::scenario(34), 34, 600);
+    check_shrinking(Flaw::ClaimIgnoresWrap, swarm::scenario(58), 58, 600);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn a_shrunk_run_keeps_its_quorums_and_its_kind_of_cause() {
         ("lost-fallbacks", ["loses its disk", "cut off"]),
         ("lying-syncs", ["pretended to sync", "all nodes crash"]),
         ("clock-ahead", ["In real time", "clock jumps 3 s ahead"]),
-        ("stale-in-partition", ["a sloppy quorum", "cut off"]),
+        ("stale-in-partition", ["a sloppy quorum", "the network splits"]),
         ("two-homes-down", ["crashes", "is killed"]),
     ] {
         let (scenario, report) = failing(name);

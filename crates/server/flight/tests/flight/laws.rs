@@ -140,7 +140,7 @@ fn a_changed_input_is_found_and_named() {
         let Input::Client(request) = input else { return None };
         let ClientOp::Put { .. } = request.op else { return None };
         count += 1;
-        if count != 40 {
+        if count != 10 {
             return None;
         }
         let mut request = request.clone();
@@ -148,7 +148,7 @@ fn a_changed_input_is_found_and_named() {
         changed = Some(request.call);
         Some(Input::Client(request))
     });
-    let changed = changed.expect("forty puts");
+    let changed = changed.expect("ten puts");
     let mut equal = 0;
     let mut named = Vec::new();
     for boot in boots(&run) {

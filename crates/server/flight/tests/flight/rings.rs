@@ -70,7 +70,10 @@ fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
 #[test]
 #[ignore = "second tier: slow"]
 fn inputs_after_a_missing_segment_are_read_but_not_executed() {
-    let scenario = swarm::scenario(4);
+    let mut scenario = swarm::scenario(1);
+    // Restarts would end each boot before it has three segments.
+    scenario.nemesis = None;
+    scenario.fault.clear();
     let run = record_simulation(
         &scenario,
         4,
