@@ -102,6 +102,18 @@ fn a_second_run_adds_the_member_that_died() {
     assert_has(&cluster, &dir, &before);
 }
 
+#[test]
+fn a_backup_of_a_cluster_that_had_no_identity_yet_can_be_completed() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let dir = path_in(&cluster, "monday");
+    let mut manifest = run_json(&cluster.nodes[0], &["backup", "create", &dir], 0)["backup"].take();
+    let identity = manifest["identity"].take();
+    assert!(identity.is_string(), "the command waits for a cluster that has just started");
+    manifest["members"]["n1"]["copied"].take();
+    fs::write(format!("{dir}/backup.json"), manifest.to_string()).unwrap();
+    assert_eq!(run_json(&cluster.nodes[0], &["backup", "create", &dir], 0)["backup"]["identity"], identity);
+}
+
 /// Two members have the only copies of some writes, miss the first run, and hand them off before the second.
 #[test]
 #[ignore = "second tier: slow"]

@@ -33,6 +33,7 @@ use crate::common::survey::members;
 
 /// How often progress is printed if the output is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
+const IDENTITY_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -90,7 +91,7 @@ pub fn check_folder(dir: &Path) -> Result<()> {
 pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Result<ExitCode> {
     let dir = &args.dir;
     let began_ms = now_ms();
-    let cluster = runtime.block_on(client.cluster())?;
+    let mut cluster = runtime.block_on(client.cluster())?;
     let mut sources = BTreeMap::new();
     let mut errors = BTreeMap::new();
     for member in runtime.block_on(members(client))? {
@@ -101,6 +102,9 @@ pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Resul
     }
     if sources.is_empty() {
         bail!("no member can be copied: {}", errors.into_values().next().unwrap_or_default());
+    }
+    if cluster.identity.is_none() && errors.is_empty() {
+        cluster.identity = runtime.block_on(wait_for_identity(client))?;
     }
     create_private_directory(dir).map_err(|error| cannot_write(dir, &error))?;
     let _lock = backup_folder::lock(dir)?;
@@ -124,6 +128,19 @@ pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Resul
     backup.report(json)
 }
 
+/// Waits for a new cluster to settle its identity, by which `prune` recognizes its backups.
+async fn wait_for_identity(client: &Client) -> Result<Option<String>> {
+    let _bar = spinner("waiting for the new cluster to form");
+    let started = Instant::now();
+    loop {
+        let identity = client.cluster().await?.identity;
+        if identity.is_some() || started.elapsed() >= IDENTITY_TIMEOUT {
+            return Ok(identity);
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
 fn ring_of(cluster: &ClusterReport) -> String {
     format!("{} {} {}", cluster.ring.epoch, cluster.ring.phase, cluster.ring.fingerprint)
 }
@@ -144,7 +161,8 @@ impl Backup<'_> {
     /// Adopts what an earlier run has copied, unless writes could have slipped past it.
     fn resume(&mut self, mut earlier: Manifest) -> Result<()> {
         let dir = self.dir.display();
-        if (&earlier.cluster, &earlier.identity) != (&self.manifest.cluster, &self.manifest.identity) {
+        let has_other_identity = earlier.identity != self.manifest.identity;
+        if earlier.cluster != self.manifest.cluster || (has_other_identity && earlier.identity.is_some()) {
             bail!("{dir} is a backup of another cluster; name a new folder");
         }
         if earlier.missing().is_empty() {
@@ -157,7 +175,9 @@ impl Backup<'_> {
                 None => member.late = true,
             }
         }
-        let why = if earlier.ring != self.manifest.ring
+        let why = if has_other_identity {
+            "the cluster was still forming"
+        } else if earlier.ring != self.manifest.ring
             || !earlier.members.keys().eq(self.manifest.members.keys())
         {
             "the ring has changed"
