@@ -14,6 +14,7 @@ use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{Boot, NodeConfig};
 
 use self::recorder::Recorder;
+use self::recorder::parts::PendingParts;
 use super::faults::Faults;
 use crate::report::operations::OperationRow;
 use crate::scenario::file::Scenario;
@@ -73,6 +74,7 @@ pub enum StepCause<'a> {
 pub(crate) struct Audience<'a> {
     observers: Observers<'a>,
     recorder: Option<Box<Recorder>>,
+    parts: PendingParts,
 }
 
 impl<'a> Audience<'a> {
@@ -86,7 +88,7 @@ impl<'a> Audience<'a> {
                 (ring, nodes.rings.n),
             ))
         });
-        Self { observers, recorder }
+        Self { observers, recorder, parts: PendingParts::default() }
     }
 
     pub fn recorder(&mut self) -> Option<&mut Recorder> {
@@ -122,14 +124,20 @@ impl<'a> Audience<'a> {
         if let (Some(on_recording), Some(recorder)) = (&mut self.observers.on_recording, &mut self.recorder)
             && !self.observers.wants_whole_recording
         {
-            on_recording(recorder.take_part(now_ns));
+            self.parts.push(recorder.take_part(now_ns));
+            while let Some(part) = self.parts.pop(now_ns) {
+                on_recording(part);
+            }
         }
     }
 
     pub fn emit_last_part(&mut self, queue: &EventQueue, end_ns: u64) {
         let recording = self.finish_recording(queue, end_ns);
         if let Some(on_recording) = &mut self.observers.on_recording {
-            on_recording(recording);
+            self.parts.push(recording);
+            while let Some(part) = self.parts.pop(u64::MAX) {
+                on_recording(part);
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 //! run.
 
 mod disks;
-mod parts;
+pub(super) mod parts;
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,10 +1,54 @@
 //! Splitting of a recording into parts, so that it can be written while the run continues.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 
 use super::Recorder;
-use crate::trace::recording::Recording;
+use crate::trace::recording::{MessageOutcome, Recording};
+
+/// Limits the memory of a long run in which a message stays in a queue.
+const WAIT_MAX_NS: u64 = 30_000_000_000;
+
+/// The parts that wait to learn whether their messages are lost, which a connection decides only later.
+#[derive(Debug, Default)]
+pub(crate) struct PendingParts(VecDeque<PendingPart>);
+
+#[derive(Debug)]
+struct PendingPart {
+    recording: Recording,
+    /// The indexes of the messages that can still be lost.
+    undecided: Vec<usize>,
+}
+
+impl PendingParts {
+    pub fn push(&mut self, part: Recording) {
+        let mut outcomes = BTreeMap::new();
+        let mut undecided = Vec::new();
+        for (index, message) in part.messages.iter().enumerate() {
+            if let MessageOutcome::Lost | MessageOutcome::UnderWay(None) = message.outcome {
+                outcomes.insert(part.message_number(index), message.outcome);
+                undecided.extend((message.outcome != MessageOutcome::Lost).then_some(index));
+            }
+        }
+        for PendingPart { recording, undecided } in &mut self.0 {
+            undecided.retain(|&index| {
+                let Some(&outcome) = outcomes.get(&recording.message_number(index)) else { return false };
+                recording.messages[index].outcome = outcome;
+                outcome != MessageOutcome::Lost
+            });
+        }
+        self.0.push_back(PendingPart { recording: part, undecided });
+    }
+
+    /// Removes the oldest part, unless it must still wait at `now_ns`.
+    pub fn pop(&mut self, now_ns: u64) -> Option<Recording> {
+        let PendingPart { recording, undecided } = self.0.front()?;
+        if !undecided.is_empty() && now_ns - recording.end_ns < WAIT_MAX_NS {
+            return None;
+        }
+        self.0.pop_front().map(|part| part.recording)
+    }
+}
 
 impl Recorder {
     /// Returns the steps and samples since the last part, with their messages, and the finished requests.
