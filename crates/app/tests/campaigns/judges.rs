@@ -188,23 +188,30 @@ fn planted_bugs_are_blamed_on_the_store() {
         })
     };
     let registers = App::new(|| ()).bucket_type("map", &of_type("map")).visit("go", async |v, ()| {
-        let mut map = v.client().bucket_type("map").bucket("b").map("k");
+        let bucket = v.client().bucket_type("map").bucket("b");
+        let mut maps = ["a", "b", "c", "d", "e", "f"].map(|key| bucket.map(key));
         for value in ["old", "new"] {
-            map.edit().register("f").assign(value);
-            map.store().await?;
+            for map in &mut maps {
+                map.edit().register("f").assign(value);
+                map.store().await?;
+            }
+            v.sleep(Duration::from_millis(1_500)).await;
         }
         Ok(())
     });
-    for (app, flaw, loss, promise) in [
-        (expiring(), Flaw::ListingsIgnoreExpiry, 0.0, "(ListingTruth)"),
-        (expiring(), Flaw::ExpiryTakesSiblings, 0.0, "(Expires)"),
-        (registers, Flaw::AssignmentIgnoresContext, 0.2, "(Merged)"),
+    // n2 misses the old values, and coordinates some of the new ones.
+    let lagging_home = "hint_interval = '5s'\n\
+        [[fault]]\ncrash = { at = '200ms', lasts = '1s', node = 2 }\n\
+        [[fault]]\ncrash = { at = '1700ms', lasts = '2s', node = 1 }";
+    for (app, flaw, faults, promise) in [
+        (expiring(), Flaw::ListingsIgnoreExpiry, "", "(ListingTruth)"),
+        (expiring(), Flaw::ExpiryTakesSiblings, "", "(Expires)"),
+        (registers, Flaw::AssignmentIgnoresContext, lagging_home, "(Merged)"),
     ] {
         let directory = tempfile::tempdir().unwrap();
         let app = app.flaw(flaw).failures(directory.path()).shrink_for(Duration::ZERO);
-        let rest =
-            format!("[network]\nloss = {loss}\n[[app_visit]]\nat = '300ms'\nclient = 1\nname = 'go'\nid = 1");
-        let story = app.try_fuzz(four_seconds(&directory, &rest), 0..200).unwrap_err().story;
+        let rest = format!("{faults}\n[[app_visit]]\nat = '300ms'\nclient = 1\nname = 'go'\nid = 1");
+        let story = app.try_fuzz(four_seconds(&directory, &rest), 0..200).expect_err(promise).story;
         assert!(story.contains(promise) && story.contains("The fault is in the store"), "{story}");
     }
 }

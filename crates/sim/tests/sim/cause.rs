@@ -93,11 +93,7 @@ const FAILURES: [(&str, &[&str], &[&str]); 26] = [
         ],
         &["at 0.300 s (", "clock"],
     ),
-    (
-        "full-disk-and-crash",
-        &["answered\" at 3.002 s: n2 got disk errors", "(n1 crashes)"],
-        &["at 0.300 s (", "clock"],
-    ),
+    ("full-disk-and-crash", &["(the disk of n2 is full)", "(n1 crashes)"], &["at 0.300 s (", "clock"]),
     ("slow-disks", &["a disk that is 100 times slower (`disk.slow`)"], &["the fault at"]),
     (
         "rare-anti-entropy",
