@@ -24,6 +24,7 @@ mod difference;
 mod dots;
 mod form;
 mod hll;
+mod imported_counts;
 mod large;
 #[cfg(test)]
 mod laws;

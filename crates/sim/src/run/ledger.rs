@@ -293,7 +293,7 @@ impl Simulator<'_> {
                 } else if self.oracle.has_rival_rings()
                     && matches!(outcome, Outcome::Imported | Outcome::Undeleted)
                 {
-                    Intent::DoubtfulImport(entries::of(export))
+                    Intent::DoubtfulImport(entries::of(export), outcome)
                 } else {
                     Intent::Import(entries::of(export), outcome)
                 };

@@ -228,6 +228,15 @@ cartwheel_laws::laws! {
         history.content(&state) == history.content(&file)
     }
 
+    fn a_later_counter_from_a_stale_disk_doubles_nothing(steps: Steps, later: Steps, is_renamed: bool) -> bool {
+        let mut history = History::new(3);
+        let file = history.play(steps);
+        let later = history.play(later);
+        let stale = if is_renamed { history.import_without_a_home(&later) } else { later.clone() };
+        let state = history.import_without_a_home(&file).merge(&stale, history.policy);
+        history.content(&state) == history.content(&later)
+    }
+
     fn a_known_delete_stays_unless_it_is_undone(kind: u8, steps: Steps, is_renamed: bool) -> bool {
         let mut history = History::new(kind);
         let file = history.play(steps);
@@ -260,6 +269,39 @@ cartwheel_laws::laws! {
         let nothing = Siblings::default();
         history.import(&file, &nothing, Homes::All, Deletes::Undo) == (Outcome::Expired, nothing)
     }
+}
+
+#[test]
+fn a_counter_in_a_map_is_not_doubled_by_a_stale_disk() {
+    let mut history = History::new(5);
+    let file = history.write(&Siblings::default(), 0);
+    let stale = history.write(&file, 0);
+    let state = history.import_without_a_home(&file).merge(&stale, history.policy);
+    assert!(history.content(&state).contains(r#"[\"2\", \"true\"]"#), "{}", history.content(&state));
+}
+
+#[test]
+fn an_imported_count_is_read_again_when_the_delete_of_its_later_copy_arrives() {
+    let mut history = History::new(3);
+    let file = history.write(&Siblings::default(), 0);
+    let stale = history.write(&file, 0);
+    let deleted = history.delete(&stale);
+    let state = history.import_without_a_home(&file).merge(&stale, history.policy);
+    let changed = history.write(&state, 1);
+    assert_eq!(history.content(&changed), "3");
+    assert_eq!(history.content(&changed.merge(&deleted, history.policy)), "2");
+}
+
+#[test]
+fn an_imported_count_is_added_to_one_that_started_from_zero() {
+    let mut history = History::new(3);
+    let file = history.write(&Siblings::default(), 0);
+    let deleted = history.delete(&file);
+    // As in a record, the change leaves the tombstone as its sibling.
+    let change = Version { past: VersionVector::EMPTY, ..history.write(&deleted, 0).versions()[0].clone() };
+    let restarted = deleted.with(change, history.policy);
+    let state = history.import_without_a_home(&file).merge(&restarted, history.policy);
+    assert_eq!(history.content(&state), "2");
 }
 
 #[test]

@@ -14,8 +14,6 @@ use crate::model::datatype::{
 use crate::model::id::RequestId;
 use crate::model::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
 
-const BOOT_BITS: u32 = 32;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Renaming(u64);
 
@@ -57,7 +55,7 @@ impl Renaming {
     }
 
     fn actor(self, actor: Actor) -> Actor {
-        Actor { boot: actor.boot.wrapping_add(self.0 << BOOT_BITS), ..actor }
+        Actor { boot: actor.boot.wrapping_add(self.0 << Actor::BOOT_BITS), ..actor }
     }
 
     fn dot(self, dot: Dot) -> Dot {
@@ -123,7 +121,7 @@ fn latest_renamings(context: &Context) -> BTreeMap<Actor, u64> {
     let mut latest = BTreeMap::new();
     // The entries are in order, so the latest renaming of an actor comes last.
     for Dot { actor, .. } in context.0.actor_entries() {
-        latest.insert(Actor { boot: actor.boot % (1 << BOOT_BITS), ..*actor }, actor.boot >> BOOT_BITS);
+        latest.insert(actor.before_renaming(), actor.boot >> Actor::BOOT_BITS);
     }
     latest
 }

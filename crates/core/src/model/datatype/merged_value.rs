@@ -17,6 +17,8 @@ use crate::model::version::{Dot, Siblings, Value, VersionVector};
 pub struct MergedValue {
     /// `None` if there is no version of this kind, for example because the value was deleted.
     pub value: Option<Arc<DataType>>,
+    /// The value to store, if it has [counts that must not be read](super::imported_counts).
+    with_all_counts: Option<Arc<DataType>>,
     /// The dots superseded by deletes and plain values.
     deleted: VersionVector,
     /// The versions that the next change supersedes (the merged and the expired ones), with their causal
@@ -51,7 +53,17 @@ impl MergedValue {
             Arc::make_mut(&mut value).apply_siblings(&result.arrivals());
             result.value = Some(value);
         }
+        if let Some(value) =
+            result.value.as_ref().and_then(|value| value.without_included_counts(&result.deleted))
+        {
+            result.with_all_counts = result.value.replace(Arc::new(value));
+        }
         result
+    }
+
+    fn value_to_edit(&self, kind: Kind) -> DataType {
+        let value = self.with_all_counts.as_deref().or(self.value.as_deref());
+        value.cloned().unwrap_or_else(|| DataType::new(kind))
     }
 
     fn arrivals(&self) -> Arrivals<'_> {
@@ -76,8 +88,7 @@ impl MergedValue {
 
     /// Returns the value of the next version, whose dot is in `edit`.
     pub(crate) fn updated(&self, edit: Edit<'_>) -> Result<DataType, Refusal> {
-        let mut value =
-            self.value.as_deref().cloned().unwrap_or_else(|| DataType::new(edit.mutation.op.kind()));
+        let mut value = self.value_to_edit(edit.mutation.op.kind());
         let dot = self.content_dot(value.clock(), edit.dot);
         value.edit(&Edit { dot, ..edit }, &self.arrivals())?;
         Ok(value)
@@ -85,8 +96,7 @@ impl MergedValue {
 
     /// Like [`Self::updated`], for an operation that the value already contains.
     pub(crate) fn unchanged(&self, edit: Edit<'_>) -> DataType {
-        let mut value =
-            self.value.as_deref().cloned().unwrap_or_else(|| DataType::new(edit.mutation.op.kind()));
+        let mut value = self.value_to_edit(edit.mutation.op.kind());
         value.clock.insert(self.content_dot(value.clock(), edit.dot));
         value
     }

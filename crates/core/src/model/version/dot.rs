@@ -18,6 +18,15 @@ pub struct Actor {
     pub sequence: u64,
 }
 
+impl Actor {
+    /// The bits of `boot` that a store counts in. An import renames an actor by changing the others.
+    pub(crate) const BOOT_BITS: u32 = 32;
+
+    pub(crate) fn before_renaming(self) -> Self {
+        Self { boot: self.boot % (1 << Self::BOOT_BITS), ..self }
+    }
+}
+
 impl fmt::Display for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}.{}", self.node, self.boot, self.sequence)

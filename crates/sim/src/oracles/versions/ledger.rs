@@ -29,7 +29,7 @@ pub enum Intent {
     Delete,
     Import(Entries, Outcome),
     /// An import based on a read made while rival rings were in use, which may have missed a delete.
-    DoubtfulImport(Entries),
+    DoubtfulImport(Entries, Outcome),
     /// An import from another cluster, so no write in this one can have replaced the entry.
     ForeignImport(Entries),
 }
@@ -48,6 +48,8 @@ struct Account {
     /// The entry that the in-flight write adds, if any.
     written: Entries,
     imported: Entries,
+    /// The imported entries that were written anew, to undo a delete.
+    undeleted: Entries,
     /// Whether a write of unknown outcome may still take effect. The fence of a reaping rules that out.
     is_in_doubt: bool,
     /// The entries whose writes were retried. An attempt can still reach a node after the entry was deleted
@@ -153,7 +155,7 @@ impl LedgerOracle {
                     || matches!(intent, Intent::Import(_, Outcome::Undeleted));
                 pending.present = if is_deleted && is_whole { exported } else { 0 };
             }
-            Intent::DoubtfulImport(exported) => {
+            Intent::DoubtfulImport(exported, _) => {
                 claims.absent &= !exported;
                 account.imported |= exported;
             }
@@ -162,6 +164,11 @@ impl LedgerOracle {
                 pending.present = entry;
             }
             Intent::Import(..) | Intent::Delete => {}
+        }
+        if let Intent::Import(exported, Outcome::Undeleted)
+        | Intent::DoubtfulImport(exported, Outcome::Undeleted) = intent
+        {
+            account.undeleted |= exported;
         }
         if expires {
             account.expiring |= account.written;
@@ -295,7 +302,7 @@ impl LedgerOracle {
             let absent = if findings.skip_if(*is_pruned, Skip::MayReturn) { 0 } else { claims.absent };
             let mut doubled = held & DOUBLED;
             for (excused, exemption) in [
-                (account.revived_beside_import(), Exemption::OldDataKept),
+                (account.revived_beside_undelete(), Exemption::OldDataKept),
                 (account.forgotten_retries(names_max), Exemption::RepeatedByClient),
             ] {
                 if doubled & excused != 0 {
@@ -331,10 +338,10 @@ impl LedgerOracle {
 }
 
 impl Account {
-    /// Returns the bits of [`DOUBLED`] for the deleted entries that both an import and a stale disk have
+    /// Returns the bits of [`DOUBLED`] for the deleted entries that both an undelete and a stale disk have
     /// brought back.
-    fn revived_beside_import(&self) -> Entries {
-        (self.revived | self.revived << 1) & (self.imported << 1) & DOUBLED
+    fn revived_beside_undelete(&self) -> Entries {
+        (self.revived | self.revived << 1) & (self.undeleted << 1) & DOUBLED
     }
 
     /// Returns the bits of [`DOUBLED`] for the retried entries whose request IDs a counter may have forgotten
@@ -591,9 +598,14 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_may_count_twice_only_if_it_was_both_imported_and_revived() {
-        let account = Account { imported: 0b01_01_00_01, revived: 0b10_01_01_00, ..Account::default() };
-        assert_eq!(account.revived_beside_import(), 0b10_10_00_00);
+    fn an_entry_may_count_twice_only_if_it_was_both_undeleted_and_revived() {
+        let account = Account {
+            imported: 0b01_01_01_01,
+            undeleted: 0b01_01_00_01,
+            revived: 0b10_01_01_00,
+            ..Account::default()
+        };
+        assert_eq!(account.revived_beside_undelete(), 0b10_10_00_00);
     }
 
     #[test]
