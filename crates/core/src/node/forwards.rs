@@ -26,7 +26,8 @@ impl Machines {
             ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry }
             | ForwardMessage::Request { op, request, key, context, value, needs, time_left, expiry } => {
                 let write = Arc::new(forwarded_write(cx, request, context, value, expiry));
-                let put = PutRequest::new(key, write, needs, cx.deadline_after(time_left));
+                let mut put = PutRequest::new(key, write, needs, cx.deadline_after(time_left));
+                put.offered_until = Some(put.expires_at);
                 let caller = Caller::Peer { node: from, op };
                 match (self.check_forwarded_put(cx, &put), is_offer) {
                     (Ok(()), true) => self.offers.add(cx, from, op, put),

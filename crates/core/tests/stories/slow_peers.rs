@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::internal::{LinkMessage, Message};
 use cartwheel_core::membership::{Change, Share};
 use cartwheel_core::message::{MembershipMessage, ReplicaMessage};
 use cartwheel_core::version::Context;
-use cartwheel_core::{AdminOp, ClientError, Quorum, QuorumKind, WriteOptions};
+use cartwheel_core::{AdminOp, ClientError, ClientOp, Quorum, QuorumKind, WriteOptions};
 
 use crate::LONG;
 use crate::lab::TestCluster;
@@ -96,6 +97,52 @@ fn a_timeout_that_the_client_has_set_is_not_extended() {
     cluster.timeout = Some(LONG);
     let put = put_slowly(&mut cluster);
     assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
+}
+
+/// Forwards an increment to n1, whose read of the counter then takes half a minute.
+fn increment_after_a_slow_read(cluster: &mut TestCluster) -> CallId {
+    let increment =
+        || ClientOp::Update { op: Op::Counter(1), context: None, options: WriteOptions::default() };
+    cluster.ask(2, 1, increment());
+    cluster.wipe(1);
+    cluster.is_delayed =
+        |from, _, message| from == 1 && matches!(message, Message::Replica(_) | Message::AntiEntropy(_));
+    let call = cluster.ask(5, 2, increment());
+    for _ in 0..600 {
+        cluster.advance(Duration::from_millis(50));
+        for (_, peer, message) in cluster.delayed.clone() {
+            if let Message::Replica(ReplicaMessage::Read { op, .. }) = message {
+                cluster.deliver(peer, 1, Message::Link(LinkMessage::InTransit { ops: vec![op] }));
+            }
+        }
+    }
+    call
+}
+
+fn last_request(cluster: &mut TestCluster) -> u128 {
+    let get = cluster.get(2, Quorum::All);
+    let answer = cluster.reply(get).unwrap().as_ref().unwrap();
+    answer.siblings.versions().iter().map(|version| version.request.0).max().unwrap()
+}
+
+#[test]
+fn a_forwarded_put_survives_a_slow_read() {
+    let mut cluster = TestCluster::new(5);
+    let call = increment_after_a_slow_read(&mut cluster);
+    assert_eq!(cluster.reply(call), None);
+    cluster.end_delays();
+    assert!(matches!(cluster.reply(call), Some(Ok(_))));
+    assert_eq!(last_request(&mut cluster), 2);
+}
+
+#[test]
+fn a_forwarded_put_does_not_start_after_the_timeout_of_its_client() {
+    let mut cluster = TestCluster::new(5);
+    cluster.timeout = Some(LONG);
+    let call = increment_after_a_slow_read(&mut cluster);
+    assert!(matches!(cluster.reply(call), Some(Err(ClientError::Timeout { .. }))));
+    cluster.end_delays();
+    assert_eq!(last_request(&mut cluster), 1);
 }
 
 #[test]

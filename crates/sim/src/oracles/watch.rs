@@ -32,6 +32,9 @@ impl Oracle {
                 }
                 let timeout = request.timeout.unwrap_or(snapshot.processes[0].config.request_timeout);
                 self.deadlines.on_request(snapshot, node, request.request, timeout);
+                if request.timeout.is_none() {
+                    self.deadlines.allow_extension(snapshot.at_ns, node, request.request);
+                }
             }
             Input::Peer { from, message } => self.watch_message(snapshot, *from, node, message),
             _ => {}

@@ -82,9 +82,9 @@ impl Puts {
             Retry::Handled => return,
         };
         request.may_be_applied |= earlier_dot.is_some();
-        if cx.time() > request.expires_at {
-            // This node was paused. Meanwhile the client may have retried the write elsewhere, and
-            // overwritten it.
+        if cx.time() > request.offered_until.unwrap_or(request.expires_at) {
+            // This node was paused, or its read was slow. Meanwhile the client may have retried the write
+            // elsewhere, and overwritten it.
             return request.refuse(cx, caller, request.timeout());
         }
         if let Some(error) = request.unreachable_quorum(cx) {

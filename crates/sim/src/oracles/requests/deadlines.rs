@@ -34,7 +34,8 @@ pub struct DeadlineOracle {
 struct Deadline {
     on_node: Instant,
     true_ns: u64,
-    requested_ns: u64,
+    /// When the node first got the request from a client that set no timeout.
+    extensible_since_ns: Option<u64>,
 }
 
 impl DeadlineOracle {
@@ -51,13 +52,20 @@ impl DeadlineOracle {
         time_left: Duration,
     ) {
         let deadline = Deadline {
-            requested_ns: snapshot.at_ns,
+            extensible_since_ns: None,
             on_node: snapshot.monotonic_time(node) + time_left,
             true_ns: snapshot.at_ns.saturating_add(time_left.as_nanos() as u64),
         };
         let latest = self.deadlines.get_or_insert_with((node, request), || deadline);
         // An earlier attempt may have been extended beyond this one.
-        *latest = Deadline { requested_ns: latest.requested_ns, ..deadline.max(*latest) };
+        *latest = Deadline { extensible_since_ns: latest.extensible_since_ns, ..deadline.max(*latest) };
+    }
+
+    /// Called after [`Self::on_request`] if a client has set no timeout.
+    pub fn allow_extension(&mut self, at_ns: u64, node: NodeId, request: RequestId) {
+        if let Some(deadline) = self.deadlines.get_mut(&(node, request)) {
+            deadline.extensible_since_ns.get_or_insert(at_ns);
+        }
     }
 
     /// Called when `node` starts the write on its store, or lets a peer start it within `time_given`.
@@ -73,7 +81,9 @@ impl DeadlineOracle {
         let Some(deadline) = self.deadlines.get(&(node, request)) else { return };
         findings.count(Promise::Deadline, 1);
         let late = (snapshot.monotonic_time(node) + time_given).since(deadline.on_node);
-        let is_extended = || self.in_transit_ns.get(&node) >= Some(&deadline.requested_ns);
+        let is_extended = || {
+            deadline.extensible_since_ns.is_some_and(|since| self.in_transit_ns.get(&node) >= Some(&since))
+        };
         if !late.is_zero() && !findings.skip_if(is_extended(), Skip::SlowTransfer) {
             let facts = found(ViolationKind::Other, node, snapshot.at_ns).key(key);
             findings.add(Promise::Deadline, facts, || {
@@ -120,14 +130,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_transfer_after_the_first_attempt_excuses_a_late_write() {
+    fn only_a_transfer_after_the_first_attempt_without_a_timeout_excuses_a_late_write() {
         with_running_cluster(|snapshot| {
             let at = |ms: u64| ClusterSnapshot { at_ns: ms * 1_000_000, ..*snapshot };
-            for (transfer_ms, violations) in [(50, 1), (150, 0)] {
+            for (transfer_ms, has_timeout, violations) in [(50, false, 1), (150, false, 0), (150, true, 1)] {
                 let mut oracle = DeadlineOracle::default();
                 oracle.on_in_transit(at(transfer_ms).at_ns, NodeId(1));
                 for ms in [100, 200] {
                     oracle.on_request(&at(ms), NodeId(1), RequestId(1), Duration::from_millis(100));
+                    if !has_timeout {
+                        oracle.allow_extension(at(ms).at_ns, NodeId(1), RequestId(1));
+                    }
                 }
                 let mut findings = Findings::default();
                 oracle.on_begun(&at(400), NodeId(1), RequestId(1), &key(), Duration::ZERO, &mut findings);

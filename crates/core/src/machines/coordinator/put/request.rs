@@ -27,6 +27,9 @@ pub(crate) struct PutRequest {
     /// `None` except on the node that received the client's request.
     pub quorum_source: Option<QuorumSource>,
     pub expires_at: Instant,
+    /// The end of the time that a forwarder has offered. A slow transfer extends `expires_at` but not this,
+    /// because only the forwarder knows whether its client still waits.
+    pub offered_until: Option<Instant>,
     /// Whether the put may have been applied: by an earlier attempt, by its coordinator, or by a node on an
     /// earlier release that did not answer an offer (a request to coordinate it).
     pub may_be_applied: bool,
@@ -57,6 +60,7 @@ impl PutRequest {
             needs,
             quorum_source: None,
             expires_at,
+            offered_until: None,
             may_be_applied: false,
             has_read: false,
             has_repeated_read: false,
