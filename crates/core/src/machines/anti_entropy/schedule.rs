@@ -75,7 +75,10 @@ impl Schedule {
         self.prefetched.clear();
         for (partition, homes) in cluster.missing_partitions(me) {
             self.receiving.insert(partition);
-            let others = homes.into_iter().filter(|home| *home != me);
+            // Another new home may have stored a write as a fallback. It delivers that to an old home, but
+            // perhaps only after this node has fetched from there.
+            let new_homes = cluster.ring.gaining_homes(partition, n).filter(|home| !cluster.is_gone(*home));
+            let others = homes.into_iter().chain(new_homes).filter(|home| *home != me);
             self.fetches.extend(others.map(|peer| Fetch { partition, peer, purpose: Purpose::Receive }));
         }
         self.fetch_lost(cx);

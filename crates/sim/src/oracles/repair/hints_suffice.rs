@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use cartwheel_check::{Exemption, Skip, ViolationKind, WriteId};
+use cartwheel_check::{Exemption, ViolationKind, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
@@ -49,32 +49,6 @@ struct AckedPut {
     write: WriteId,
     /// The homes for which there was no room for a hint before the put finished.
     unhinted: Vec<NodeId>,
-    roles: Roles,
-}
-
-/// The homes of a put according to its coordinator, and the other nodes that had hints for its key.
-#[derive(Clone, Debug, Default)]
-struct Roles {
-    homes: Vec<NodeId>,
-    fallbacks: Vec<NodeId>,
-}
-
-impl Roles {
-    fn of(snapshot: &ClusterSnapshot<'_>, coordinator: NodeId, key: &Key) -> Self {
-        let Some(status) = snapshot.status(coordinator) else { return Self::default() };
-        let cluster = status.cluster();
-        let homes = cluster.ring.placement(key.token(), cluster.homes_per_key()).homes();
-        let has_hint = |node| snapshot.disk(node).hint_index.values().any(|keys| keys.contains(key));
-        let fallbacks = cluster.active().filter(|node| !homes.contains(node) && has_hint(*node)).collect();
-        Self { homes, fallbacks }
-    }
-
-    /// Returns whether `home` is new, and a fallback is among today's `homes` too. Such a fallback keeps its
-    /// record instead of handing it off, and `home` may have fetched the key before the hint was delivered.
-    fn needs_anti_entropy(&self, home: NodeId, homes: &[NodeId]) -> bool {
-        !self.homes.contains(&home)
-            && homes.iter().any(|other| *other != home && self.fallbacks.contains(other))
-    }
 }
 
 impl HintsSufficeOracle {
@@ -105,7 +79,6 @@ impl HintsSufficeOracle {
                 key: key.clone(),
                 write,
                 unhinted: Vec::new(),
-                roles: Roles::of(snapshot, coordinator, key),
             });
         }
     }
@@ -155,10 +128,8 @@ impl HintsSufficeOracle {
     ) {
         self.finish_puts(snapshot, u64::MAX);
         findings.count(Promise::HintsSuffice, self.finished.len());
-        for (
-            AckedPut { received_ns, acknowledged_ns, coordinator, key, write, unhinted, roles },
-            has_worked,
-        ) in &self.finished
+        for (AckedPut { received_ns, acknowledged_ns, coordinator, key, write, unhinted }, has_worked) in
+            &self.finished
         {
             let list = ring.preference_list(key.token(), snapshot.replicas(*coordinator, key));
             let lacks = |home: &&NodeId| {
@@ -172,7 +143,7 @@ impl HintsSufficeOracle {
                 findings.exempt(Exemption::HintRefused);
             } else if !has_worked || holders.any(|node| losses.is_hit_since(*received_ns, node, key)) {
                 findings.exempt(Exemption::CopyLost);
-            } else if !findings.skip_if(roles.needs_anti_entropy(*home, list.homes()), Skip::ClusterChanged) {
+            } else {
                 let facts = found(ViolationKind::Diverged, *home, snapshot.at_ns).write(*write);
                 findings.add_missing(Promise::HintsSuffice, key, Missing::Write(*write), facts, || {
                     let at = seconds(snapshot.at_ns);
@@ -189,18 +160,4 @@ impl HintsSufficeOracle {
 
 fn nodes_since(times: Option<&BTreeMap<NodeId, u64>>, since_ns: u64) -> impl Iterator<Item = NodeId> {
     times.into_iter().flatten().filter(move |(_, at_ns)| **at_ns >= since_ns).map(|(node, _)| *node)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_new_home_beside_a_former_fallback_needs_anti_entropy() {
-        let [old, fallback, new] = [1, 2, 3].map(NodeId);
-        let roles = Roles { homes: vec![old], fallbacks: vec![fallback] };
-        let homes = [old, fallback, new];
-        assert_eq!(homes.map(|home| roles.needs_anti_entropy(home, &homes)), [false, false, true]);
-        assert!(!roles.needs_anti_entropy(new, &[old, new]));
-    }
 }
