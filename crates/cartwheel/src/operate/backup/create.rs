@@ -28,12 +28,12 @@ use crate::common::backup_folder::{self, Copied, MANIFEST, Manifest, Member, mem
 use crate::common::client::Client;
 use crate::common::duration::{age, now_ms};
 use crate::common::files::cannot_write;
-use crate::common::output::{counted, print_line, print_progress, spinner, to_json};
+use crate::common::output::{counted, print_line, print_progress, spinner, to_json, warn};
 use crate::common::survey::members;
 
 /// How often progress is printed if the output is not a terminal.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
-const IDENTITY_TIMEOUT: Duration = Duration::from_secs(30);
+const FORMING_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -91,7 +91,7 @@ pub fn check_folder(dir: &Path) -> Result<()> {
 pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Result<ExitCode> {
     let dir = &args.dir;
     let began_ms = now_ms();
-    let mut cluster = runtime.block_on(client.cluster())?;
+    let cluster = runtime.block_on(formed_cluster(client))?;
     let mut sources = BTreeMap::new();
     let mut errors = BTreeMap::new();
     for member in runtime.block_on(members(client))? {
@@ -102,9 +102,6 @@ pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Resul
     }
     if sources.is_empty() {
         bail!("no member can be copied: {}", errors.into_values().next().unwrap_or_default());
-    }
-    if cluster.identity.is_none() && errors.is_empty() {
-        cluster.identity = runtime.block_on(wait_for_identity(client))?;
     }
     create_private_directory(dir).map_err(|error| cannot_write(dir, &error))?;
     let _lock = backup_folder::lock(dir)?;
@@ -128,17 +125,25 @@ pub fn run(runtime: &Runtime, client: &Client, args: &Args, json: bool) -> Resul
     backup.report(json)
 }
 
-/// Waits for a new cluster to settle its identity, by which `prune` recognizes its backups.
-async fn wait_for_identity(client: &Client) -> Result<Option<String>> {
-    let _bar = spinner("waiting for the new cluster to form");
+/// Waits for a new cluster to settle its identity, by which `prune` recognizes its backups. By then, all
+/// members have a saved state to copy.
+async fn formed_cluster(client: &Client) -> Result<ClusterReport> {
     let started = Instant::now();
-    loop {
-        let identity = client.cluster().await?.identity;
-        if identity.is_some() || started.elapsed() >= IDENTITY_TIMEOUT {
-            return Ok(identity);
+    let mut cluster = client.cluster().await?;
+    if cluster.identity.is_none() {
+        print_progress(&"cartwheel: waiting for the new cluster to form");
+    }
+    while cluster.identity.is_none() {
+        if started.elapsed() >= FORMING_TIMEOUT {
+            warn(
+                &"the cluster has not formed yet; check that each `[[member]]` of its configuration is running",
+            );
+            break;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
+        cluster = client.cluster().await?;
     }
+    Ok(cluster)
 }
 
 fn ring_of(cluster: &ClusterReport) -> String {
