@@ -132,6 +132,10 @@ impl Liveness {
             let has_failed = *outcome != LinkMessage::Connected(true);
             peer.unconnected_since = has_failed.then(|| peer.unconnected_since.unwrap_or(now));
             peer.refuses_connections = *outcome == LinkMessage::Refused;
+            if !has_failed {
+                // The earlier pings had no connection, so the peer has not ignored them.
+                peer.pings = 0;
+            }
         }
     }
 

@@ -56,6 +56,21 @@ fn a_node_that_hears_its_peers_but_cannot_connect_to_them_refuses_a_put_immediat
     assert_eq!(cluster.values(put), ["eggs"]);
 }
 
+#[test]
+fn a_put_waits_for_a_peer_that_has_just_accepted_a_connection() {
+    let mut cluster = TestCluster::new(3);
+    cluster.cut.insert(1);
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster.advance(2 * LONG);
+    cluster.is_delayed = |_, _, _| true;
+    cluster.cut.clear();
+    cluster.deliver(2, 1, Message::Link(LinkMessage::Connected(true)));
+    let put = cluster.put(1, "eggs", Context::EMPTY);
+    cluster.end_delays();
+    cluster.advance(LONG);
+    assert!(matches!(cluster.reply(put), Some(Ok(_))));
+}
+
 /// Starts a put, and reports for half a minute that its writes are in transit.
 fn put_slowly(cluster: &mut TestCluster) -> CallId {
     cluster.is_delayed = |_, _, message| matches!(message, Message::Replica(ReplicaMessage::Write { .. }));
