@@ -94,6 +94,13 @@ impl Write {
             && state.visible(policy).versions().iter().any(|version| self.has_created(version))
     }
 
+    /// Returns whether `state` shows that an earlier attempt was applied, even if its value has since expired.
+    pub(crate) fn was_applied_to(&self, state: &Siblings) -> bool {
+        // An expired value cannot be compared, so only a numbered retry is known not to reuse the ID.
+        let has_expired = |version: &Version| version.request == self.request && version.has_expired();
+        self.dot_in(state, None).is_some() || (self.attempt() > 0 && state.versions().iter().any(has_expired))
+    }
+
     /// Returns the dot of this write if it has already been applied: `state` contains its version, or covers
     /// `earlier_dot`. If a numbered attempt of it has been replaced, returns the dot of the replacement.
     pub(crate) fn dot_in(&self, state: &Siblings, earlier_dot: Option<Dot>) -> Option<Dot> {

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::{MergedValue, Op, State};
+use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Listing, Query, Span};
+use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{ClientError, ClientOp, Condition, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
@@ -139,4 +141,27 @@ fn a_listing_right_after_a_start_with_a_clock_that_is_ahead_finds_the_value() {
         cluster.advance(SHORT);
         assert_eq!(cluster.collect_listing(coordinator, call).map(|entries| entries.len()), Ok(1));
     }
+}
+
+#[test]
+fn a_retry_of_a_conditional_put_succeeds_after_its_value_has_expired() {
+    let mut cluster = cluster();
+    cluster.advance(LONG);
+    let first = cluster.put(1, "milk", Context::EMPTY);
+    let context = cluster.reply(first).unwrap().as_ref().unwrap().context();
+    let put = |request, attempt| ClientOp::Put {
+        context: context.clone().with_attempt(RequestId(request), attempt),
+        value: Value::Data("eggs".into()),
+        options: WriteOptions { condition: Some(Condition::NotModified(context.clone())), ..with_ttl() },
+    };
+    cluster.ask(1, 77, put(77, 0));
+    // A partition keeps the tombstone from being reaped.
+    cluster.cut.insert(1);
+    cluster.advance(2 * LONG);
+
+    let other = cluster.ask(2, 78, put(78, 1));
+    let retry = cluster.ask(2, 77, put(77, 1));
+    cluster.advance(SHORT);
+    assert!(matches!(cluster.reply(other), Some(Err(ClientError::Unfit(_)))));
+    assert!(matches!(cluster.reply(retry), Some(Ok(_))), "{:?}", cluster.reply(retry));
 }

@@ -324,7 +324,7 @@ impl Get {
             }
             GetCaller::Repair => None,
             GetCaller::Put(mut put) => {
-                put.is_applied = put.put.write.dot_in(&self.merged, None).is_some();
+                put.is_applied = put.put.write.was_applied_to(&self.merged);
                 Some((put, result))
             }
         }
