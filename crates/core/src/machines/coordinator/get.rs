@@ -174,7 +174,7 @@ impl Gets {
         if result.is_err() && cx.has(Flaw::ErrorsAreVotes) {
             get.tally.add_vote(from, Role::Home);
         }
-        get.add_reply(from, result);
+        get.add_reply(cx, from, result);
         self.advance(cx, op)
     }
 
@@ -268,12 +268,13 @@ impl Get {
     /// Merges a reply into the result, and counts it towards R.
     ///
     /// "Not found" from a fallback does not count, because a fallback normally does not have the key.
-    fn add_reply(&mut self, from: NodeId, result: Result<Siblings, ReplicaError>) {
+    fn add_reply(&mut self, cx: &Cx, from: NodeId, result: Result<Siblings, ReplicaError>) {
         let Some(read) = self.reads.iter_mut().find(|read| read.node == from) else { return };
         if read.reply.is_some() {
             return;
         }
         if let Ok(state) = &result {
+            read.state_received_at = Some(cx.time());
             self.merged = self.merged.merge(state, self.policy);
             let counts_empty = read.role == Role::Home && self.not_found.notfound_ok;
             let may_vote = read.role == Role::Home || self.tally.needs().sloppy;

@@ -102,7 +102,7 @@ impl Get {
             if self.reads[index].reply.is_none()
                 && let Some(state) = digest.and_then(|digest| self.state_with(digest))
             {
-                self.add_reply(node, Ok(state));
+                self.add_reply(cx, node, Ok(state));
             }
         }
         let now = cx.time();

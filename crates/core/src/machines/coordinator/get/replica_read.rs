@@ -24,11 +24,21 @@ pub(super) struct ReplicaRead {
     /// The node's state, or its error. If the node only sent a digest, this is the matching state from
     /// another node.
     pub reply: Option<Result<Siblings, ReplicaError>>,
+    pub state_received_at: Option<Instant>,
 }
 
 impl ReplicaRead {
     pub fn new(node: NodeId, role: Role, sent_at: Instant, needs_state: bool) -> Self {
-        Self { node, role, sent_at, is_overdue: false, needs_state, digest: None, reply: None }
+        Self {
+            node,
+            role,
+            sent_at,
+            is_overdue: false,
+            needs_state,
+            digest: None,
+            reply: None,
+            state_received_at: None,
+        }
     }
 
     pub fn state(&self) -> Option<&Siblings> {

@@ -69,8 +69,15 @@ impl Get {
     /// Returns whether the homes have had enough time, so that the get makes do with other replies.
     pub(super) fn must_settle(&self, cx: &Cx) -> bool {
         let is_reconnecting = cx.was_cut_off_since(self.timing.started_at) && cx.is_rejoining();
-        // With R = 1, the client has asked for an answer even from a node that is cut off.
-        self.is_urgent(cx) && !(is_reconnecting && self.tally.needs().total > 1)
+        self.is_urgent(cx) && (!is_reconnecting || self.had_replies_before_rejoining(cx))
+    }
+
+    /// Returns whether the get has R replies without the nodes that were merely the first to reconnect. With
+    /// R = 1, the client has asked for an answer even from a node that is cut off.
+    fn had_replies_before_rejoining(&self, cx: &Cx) -> bool {
+        let r = usize::from(self.tally.needs().total);
+        let times = self.reads.iter().filter_map(|read| read.state_received_at);
+        r <= 1 || times.filter(|at| cx.was_cut_off_since(*at)).count() >= r
     }
 
     /// Returns whether a reply was late. The network may then be so slow that nobody answers a ping in time.
