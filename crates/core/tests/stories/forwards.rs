@@ -153,3 +153,19 @@ fn a_client_is_not_told_that_its_node_is_no_member_because_a_peer_lags() {
     cluster.advance(LONG);
     assert_eq!(cluster.reply(put), Some(&Err(ClientError::StorageFailed)));
 }
+
+#[test]
+fn a_retry_that_joins_a_forwarded_put_keeps_its_own_deadline() {
+    let mut cluster = TestCluster::new(5);
+    cluster.hung.insert(1);
+    cluster.can_cancel = true;
+    cluster.timeout = Some(3 * SHORT);
+    cluster.put_as(5, 77, "milk", Context::EMPTY);
+    cluster.timeout = Some(LONG);
+    let retry = cluster.put_as(1, 77, "milk", Context::EMPTY);
+    // No peer takes the put over, so it returns to n1, whose disk works again.
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Forward(_));
+    cluster.hung.clear();
+    cluster.advance(LONG);
+    assert_eq!(cluster.values(retry), ["milk"]);
+}

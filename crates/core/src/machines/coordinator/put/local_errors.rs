@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::running::{NewState, Put};
+use super::running::{NewState, Put, WaitingCaller};
 use super::{PutRequest, Puts, answer_caller};
 use crate::env::cx::{Caller, Cx};
 use crate::env::pending_storage::Waiter;
@@ -93,9 +93,12 @@ impl Put {
     /// Removes the selected callers, and returns a request for each of them.
     pub fn take_callers(&mut self, is_selected: impl Fn(Caller) -> bool) -> Vec<(Caller, PutRequest)> {
         assert!(self.new_state.is_none(), "a write that has its dot is coordinated again");
-        let taken = self.callers.extract_if(.., |waiting| is_selected(waiting.caller));
-        let request = |expires_at, needs| PutRequest { needs, expires_at, ..self.request.clone() };
-        taken.map(|waiting| (waiting.caller, request(waiting.expires_at, waiting.needs))).collect()
+        self.callers
+            .extract_if(.., |waiting| is_selected(waiting.caller))
+            .map(|WaitingCaller { caller, expires_at, offered_until, needs }| {
+                (caller, PutRequest { needs, expires_at, offered_until, ..self.request.clone() })
+            })
+            .collect()
     }
 
     pub fn report_large_siblings(&self, cx: &mut Cx) {

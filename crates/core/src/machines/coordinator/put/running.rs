@@ -63,13 +63,19 @@ pub(super) struct NewState {
 pub(super) struct WaitingCaller {
     pub caller: Caller,
     pub expires_at: Instant,
+    pub offered_until: Option<Instant>,
     /// A retry can need a different quorum than the put, for example if the bucket's properties have changed.
     pub needs: Needs,
 }
 
 impl WaitingCaller {
     pub fn new(caller: Caller, request: &PutRequest) -> Self {
-        Self { caller, expires_at: request.expires_at, needs: request.needs }
+        Self {
+            caller,
+            expires_at: request.expires_at,
+            offered_until: request.offered_until,
+            needs: request.needs,
+        }
     }
 }
 
