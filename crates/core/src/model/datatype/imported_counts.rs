@@ -8,7 +8,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Counter, DataType, FieldValue, Map, State};
+use super::{Counter, DataType, FieldValue, Kind, Map, State};
 use crate::model::version::{Dot, VersionVector};
 
 impl DataType {
@@ -19,7 +19,7 @@ impl DataType {
         let renamed = clock.iter().filter(|dot| dot.actor != dot.actor.before_renaming());
         let overtaken: VersionVector =
             renamed.filter(|dot| clock.iter().any(|other| follows(*other, **dot))).copied().collect();
-        if overtaken.is_empty() {
+        if overtaken.is_empty() || !matches!(self.kind(), Kind::Counter | Kind::Map) {
             return None;
         }
         let deleted = deleted.with_generations_of(&self.clock);
