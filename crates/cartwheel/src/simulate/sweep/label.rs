@@ -146,6 +146,7 @@ impl Label {
 
     fn of_ratio(column: &str, divisor: &str, largest: f64) -> Self {
         let (words, unit) = translate(column);
+        let divides_by_mean = divisor.split('_').any(|word| word == "mean");
         let (divisor, divisor_unit) = translate(divisor);
         let per = |name: &str, divisor_factor: f64| {
             let (unit, factor) = unit.suiting(largest / divisor_factor);
@@ -161,7 +162,7 @@ impl Label {
         let (unit, factor) = match (unit, divisor_unit) {
             (Time(seconds), Time(divisor_seconds)) => multiple(seconds / divisor_seconds),
             (_, Time(seconds)) => per(&format!("second of {divisor}"), seconds),
-            (Count, Count) if largest > 1.0 && !divisor.starts_with("mean ") => per(&singular(&divisor), 1.0),
+            (Count, Count) if largest > 1.0 && !divides_by_mean => per(&singular(&divisor), 1.0),
             _ if unit == divisor_unit => multiple(1.0),
             (_, Count) => per(&singular(&divisor), 1.0),
             _ => {
