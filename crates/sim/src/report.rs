@@ -76,6 +76,8 @@ pub struct Expectation {
     pub holds: bool,
 }
 
+// `what` is a released format: this type cannot gain a field, and a report that is read from an earlier
+// release's JSON has nothing else. Only these methods interpret it.
 impl Expectation {
     /// Returns the name of the quantity, such as `stale reads`.
     pub(crate) fn name(&self) -> &str {
@@ -278,7 +280,7 @@ impl Report {
 
     /// Returns whether the run fails the named expectation.
     pub(crate) fn misses(&self, name: &str) -> bool {
-        self.expectations.iter().any(|expected| !expected.holds && expected.what.starts_with(name))
+        self.expectations.iter().any(|expected| !expected.holds && expected.name().starts_with(name))
     }
 
     /// Returns the diverged keys that count as violations. Replicas may differ if the scenario disables
