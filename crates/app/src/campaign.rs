@@ -21,8 +21,7 @@ use cartwheel_sim::counted;
 use cartwheel_sim::internal::application::Ticket;
 use cartwheel_sim::internal::cause::{Cause, Effort, Suspects};
 use cartwheel_sim::internal::shrink::application;
-use cartwheel_sim::internal::{Observers, Scenario};
-use cartwheel_sim::scenario::Origin;
+use cartwheel_sim::internal::{Observers, Scenario, saved_runs};
 use serde::{Deserialize, Serialize};
 use toml::Table;
 
@@ -419,14 +418,11 @@ impl<'a> Campaign<'a> {
 
     fn write(&self, small: &Scenario, seed: u64, outcome: &Outcome) -> Result<PathBuf, String> {
         let path = saved::path(self.settings, seed);
-        let comment = format!("{}\n{}", cause(outcome), Origin::comment(&outcome.report));
-        let comment: String =
-            comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
-        let text = self.settings.owner.comment() + &comment + "\n" + &small.to_file_for_application();
+        let header = saved_runs::header(&cause(outcome), &outcome.report, None);
+        let text = self.settings.owner.comment() + &header + &small.to_file_for_application();
         let written = saved::write(&path, &text);
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
-        self.read_back(&path, outcome)
-            .map_err(|why| format!("WARNING       {} DOES NOT REPRODUCE THE RUN: {why}", path.display()))?;
+        self.read_back(&path, outcome).map_err(|why| saved_runs::warning(&path, &why))?;
         Ok(path)
     }
 
@@ -436,11 +432,11 @@ impl<'a> Campaign<'a> {
         let again = self.progress.of_seed(seed, || {
             run(self.subject, &self.types, &copy, seed, Default::default(), Observers::default())
         });
-        match [&again, outcome].map(|outcome| &outcome.report.trace_digest) {
-            [found, wanted] if found != wanted => Err(format!("its digest is {found}, expected {wanted}")),
-            _ if Kind::of(&again) != Kind::of(outcome) => Err("it does not fail in the same way".into()),
-            _ => Ok(()),
+        saved_runs::check_replay(&outcome.report, &again.report)?;
+        if Kind::of(&again) != Kind::of(outcome) {
+            return Err("it does not fail in the same way".into());
         }
+        Ok(())
     }
 
     fn replay(&self, file: &Path) -> Result<Summary, Box<Failure>> {

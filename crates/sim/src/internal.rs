@@ -12,7 +12,7 @@ pub use crate::scenario::faults::{DiskDamage, Fault, Stall, Trigger};
 pub use crate::scenario::file::Scenario;
 pub use crate::scenario::nemesis::{FaultKind, NemesisSpec};
 pub use crate::scenario::promise::Promise;
-pub use crate::search::{corpus, fuzz, shrink, swarm, triage};
+pub use crate::search::{corpus, fuzz, saved_runs, shrink, swarm, triage};
 pub use crate::trace::describe::fault as fault_in_words;
 pub use crate::trace::fault_name::fault_name;
 pub use crate::util::parallel;

@@ -4,7 +4,7 @@
 pub mod corpus;
 pub mod fuzz;
 pub mod museum;
-mod read_back;
+pub mod saved_runs;
 pub mod shrink;
 pub mod swarm;
 pub mod triage;

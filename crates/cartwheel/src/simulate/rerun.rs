@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use cartwheel_sim::Report;
-use cartwheel_sim::internal::Scenario;
+use cartwheel_sim::internal::{Scenario, saved_runs};
 
 use super::watch;
 use crate::common::files;
@@ -29,5 +29,5 @@ pub fn check(path: &Path, text: &str, scenario: &Scenario, report: &Report) -> O
 }
 
 pub fn warn(path: &Path, why: &str) {
-    print_progress(&format!("WARNING       {} DOES NOT REPRODUCE THE RUN: {why}", path.display()));
+    print_progress(&saved_runs::warning(path, why));
 }

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use cartwheel_sim::internal::shrink::{Failure, ShrunkRun};
-use cartwheel_sim::internal::{Scenario, text};
-use cartwheel_sim::scenario::{Origin, PlantedBug};
+use cartwheel_sim::internal::{Scenario, saved_runs, text};
+use cartwheel_sim::scenario::PlantedBug;
 use serde::Serialize;
 
 use super::arguments::{SwarmArgs, flaw_option, flaws, refuse_leader};
@@ -149,8 +149,6 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     if let Some(flaw) = scenario.bug().filter(|_| is_green_without()) {
         about_failure += &format!("Only with the planted bug {flaw}: without it, this scenario passes.\n");
     }
-    about_failure += &format!("{}\nReplay: {replay}", Origin::comment(report));
-    let comment: String = about_failure.lines().map(|line| format!("# {line}\n")).collect();
     let name =
         path.file_stem().map_or_else(|| scenario.name.clone(), |name| name.to_string_lossy().into_owned());
     let symptom = match failure {
@@ -160,7 +158,7 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
     let about = format!("Shrunk from seed {seed} of {}: {symptom}.", scenario.name);
     scenario.name = name;
     scenario.about = about;
-    let text = format!("{comment}\n{}", scenario.to_file());
+    let text = saved_runs::header(&about_failure, report, Some(&replay)) + &scenario.to_file();
     files::write(path, &text)?;
     let differs = rerun::check(path, &text, &scenario, report);
     let summary = summary(seed, shrunk);

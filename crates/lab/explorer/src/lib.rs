@@ -9,10 +9,10 @@ pub mod playground;
 use std::sync::OnceLock;
 
 use cartwheel_sim::internal::cause::{Cause, Effort};
-use cartwheel_sim::internal::{Counter, Observers, Scenario, fault_name};
+use cartwheel_sim::internal::{Counter, Observers, Scenario, fault_name, saved_runs};
 use cartwheel_sim::report::page::{Badge, Page, PageHead, events_json};
 use cartwheel_sim::report::percent;
-use cartwheel_sim::scenario::{Origin, Probability, Span};
+use cartwheel_sim::scenario::{Probability, Span};
 use cartwheel_sim::{Report, ScenarioError};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -172,10 +172,7 @@ impl WhatIf {
 
     /// Returns the text of the scenario file.
     pub fn to_file(&self, replay_command: &str) -> String {
-        let comment = format!("{}\nReplay: {replay_command}", Origin::comment(&self.report));
-        let comment: String =
-            comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
-        format!("{comment}\n{}", self.scenario.to_file())
+        saved_runs::header("", &self.report, Some(replay_command)) + &self.scenario.to_file()
     }
 }
 

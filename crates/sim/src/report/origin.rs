@@ -2,7 +2,6 @@
 
 use super::Report;
 use crate::BUILD;
-use crate::scenario::file::Scenario;
 use crate::scenario::origin::{Origin, WITH_DIGEST, WITH_FLAW, WRITTEN_BY};
 
 impl Origin {
@@ -26,15 +25,5 @@ impl Origin {
                 Some(format!("{differs}; if you have changed the file, remove its line `{WRITTEN_BY}...`"))
             }
         }
-    }
-}
-
-impl Scenario {
-    /// Like [`Self::to_file`], but records the seed and [`Origin`] of `report`, which must come from a run of
-    /// this scenario.
-    pub fn to_file_of(&self, report: &Report) -> String {
-        let mut file = self.clone();
-        file.seed = Some(report.seed);
-        format!("# {}\n\n{}", Origin::comment(report), file.to_file())
     }
 }

@@ -3,7 +3,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cartwheel_sim::Report;
 use cartwheel_sim::internal::corpus::mutate;
-use cartwheel_sim::internal::{Counter, Scenario, swarm};
+use cartwheel_sim::internal::{Counter, Scenario, saved_runs, swarm};
 use cartwheel_sim::scenario::{ListingSpec, Span};
 use cartwheel_sim::streams::{Component, Streams};
 
@@ -82,4 +82,12 @@ fn a_copy_with_another_run_or_another_verdict_is_noticed() {
     assert!(scenario.check_copy("name = 1", &report).is_err());
     report.promises.entry(cartwheel_sim::Promise::OncePerRequest).or_default().count = 1;
     assert!(scenario.check_copy(LATE_PUT, &report).is_err_and(|why| why.contains("OncePerRequest")));
+}
+
+#[test]
+fn control_characters_in_a_key_or_path_do_not_spoil_a_saved_run() {
+    let scenario = Scenario::parse("late", LATE_PUT).unwrap();
+    let report = scenario.run(1);
+    let header = saved_runs::header("a\0b\nc is lost.", &report, Some("cartwheel sim run 'a\x1b\rb.toml'"));
+    assert_eq!(scenario.check_copy(&(header + &scenario.to_file()), &report), Ok(()));
 }
