@@ -92,9 +92,24 @@ pub fn report_failure(message: &impl Display) -> ExitCode {
 
 /// Formats `path` as a command argument that can be pasted into a shell.
 pub fn shell_path(path: &Path) -> String {
-    let text = path.display().to_string();
+    let bytes = path.as_os_str().as_encoded_bytes();
     // Without a directory, `-x.toml` would be an option.
-    quoted(if text.starts_with('-') { format!("./{text}") } else { text })
+    if bytes.starts_with(b"-") {
+        return shell_path(&Path::new(".").join(path));
+    }
+    if path.to_str().is_some_and(|text| !text.contains(char::is_control)) {
+        return quoted(path);
+    }
+    // Terminals and comments cannot hold these bytes, and not every shell has `$'...'`.
+    let mut escaped = String::new();
+    for &byte in bytes {
+        if byte.is_ascii_alphanumeric() || b" -./_".contains(&byte) {
+            escaped.push(byte.into());
+        } else {
+            escaped += &format!("\\{byte:03o}");
+        }
+    }
+    format!("\"$(printf '{escaped}')\"")
 }
 
 /// Quotes `word` for pasting into a shell.

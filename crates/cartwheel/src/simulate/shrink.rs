@@ -156,7 +156,7 @@ pub fn write(seed: u64, shrunk: &Shrunk, path: &Path) -> Result<ShrunkFile> {
         _ => failure.check(report),
     };
     let about = format!("Shrunk from seed {seed} of {}: {symptom}.", scenario.name);
-    scenario.name = name;
+    scenario.name = name.replace(char::is_control, " ");
     scenario.about = about;
     let text = saved_runs::header(&about_failure, report, Some(&replay)) + &scenario.to_file();
     files::write(path, &text)?;

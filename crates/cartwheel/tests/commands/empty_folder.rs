@@ -1,5 +1,6 @@
 //! Tests that the binary needs no files: all commands work in an empty folder.
 
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -39,6 +40,23 @@ fn built_in_scenarios_are_found_by_name_unless_there_is_such_a_file() {
     let changed = text.replacen("name = \"tie-by-arrival\"", "name = \"changed\"", 1);
     std::fs::write(here.join("tie-by-arrival"), changed).unwrap();
     assert!(run_successfully(here, &["sim", "run", "tie-by-arrival"]).contains("changed"));
+}
+
+#[test]
+fn a_shrunk_file_replays_with_its_own_command_whatever_its_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join(std::ffi::OsStr::from_bytes(b"it's\t100%s\n\x1b7\\\xff.toml"));
+    let bug = "amnesia-reuses-actor";
+    let shrink = ["shrink", bug, "--flaw", bug, "--budget", "0s", "--why-seeds", "0"];
+    let shrunk = Command::new(crate::binary()).args(shrink).arg("--output").arg(&path).output().unwrap();
+    assert!(shrunk.status.success(), "{shrunk:?}");
+
+    let file = std::fs::read_to_string(&path).unwrap();
+    let arguments = file.lines().find_map(|line| line.strip_prefix("# Replay: cartwheel ")).unwrap();
+    assert!(String::from_utf8_lossy(&shrunk.stdout).contains(arguments), "{shrunk:?}");
+    let script = format!("\"$0\" {arguments} --why-seeds 0");
+    let replay = Command::new("sh").args(["-c", &script, &crate::binary()]).output().unwrap();
+    assert_eq!(replay.status.code(), Some(1), "{replay:?}");
 }
 
 #[test]
