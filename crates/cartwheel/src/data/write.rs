@@ -122,8 +122,9 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     let mut datatype =
         datatype_of_bucket(client, target).await.map_err(|why| anyhow!("{why}; nothing was written"))?;
     if vclock.is_none() && !args.blind {
-        let found =
-            target.read(client, "?fill=never").await.map_err(|why| anyhow!("{why}; nothing was written"))?;
+        let found = target.read(client, "?fill=never").await.map_err(|why| {
+            anyhow!("{why}; nothing was written. With --blind, put does not read the key first")
+        })?;
         if let (None, Some(kind)) = (&datatype, found.datatype())
             && !matches!(read_data_type(client, target, "?fill=never").await, Ok(None))
         {

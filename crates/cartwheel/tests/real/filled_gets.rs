@@ -33,7 +33,7 @@ fn a_sloppy_read_is_reported_and_is_not_used_for_a_delete() {
 
     assert_eq!(run_json(node, &["get", "b", &key], 3)["homes"], 1);
     assert!(run(node, &["delete", "b", &key], 1).1.contains("nothing was deleted"));
-    assert!(run(node, &["put", "b", &key, "v"], 1).1.contains("nothing was written"));
+    assert!(run(node, &["put", "b", &key, "v"], 1).1.contains("nothing was written. With --blind"));
     let path = format!("/buckets/b/keys/{key}");
     assert_eq!(http::delete(node.http, &path, None).expect("answered").status, 503);
     let unless_tagged = [("Content-Type", "text/plain"), ("If-None-Match", "\"tag\"")];
