@@ -258,7 +258,16 @@ impl Gossip {
         self.saved.reaping_fence >= env.cluster.reaping_fence()
     }
 
-    /// Adopts the fence that `from` has reported.
+    /// Adopts the fence of a request, unless this disk may be stale. The request may predate a rollback of its
+    /// sender, whose current state then lacks the reapings that the fence would hide.
+    pub fn adopt_fence_of_request(&mut self, cx: &mut Cx, from: NodeId, fence: u64) {
+        if fence > cx.env.cluster.fence && self.has_compared_with(cx, from) && cx.startup.trusts_disk(cx.env)
+        {
+            self.raise_fence(cx, fence);
+        }
+    }
+
+    /// Adopts the fence with which `from` has rejected a write.
     pub fn adopt_fence(&mut self, cx: &mut Cx, from: NodeId, fence: u64) {
         if fence > cx.env.cluster.fence && self.has_compared_with(cx, from) {
             self.raise_fence(cx, fence);

@@ -116,7 +116,7 @@ impl Machines {
         match message {
             ReapMessage::Ask { op, keys, fence } => {
                 // The *fence* is a rising number that keeps late writes from restoring reaped keys.
-                self.gossip.adopt_fence(cx, from, fence);
+                self.gossip.adopt_fence_of_request(cx, from, fence);
                 self.reaper.on_ask(cx, from, op, keys, fence);
             }
             ReapMessage::Agree { op, keys, fence } => self.reaper.on_agree(cx, from, op, &keys, fence),

@@ -51,7 +51,7 @@ impl Machines {
                 if ReplicaServer::is_fenced(cx, from, op, key, fence) => {}
             ReplicaMessage::Write { op, key, siblings, owed: hint_home, fence } => {
                 if fence != UNFENCED {
-                    self.gossip.adopt_fence(cx, from, fence);
+                    self.gossip.adopt_fence_of_request(cx, from, fence);
                 }
                 if hint_home.is_none_or(|home| home == cx.me()) && !cx.is_home(&key) {
                     let partition = cx.env.cluster.ring.partition(key.token());

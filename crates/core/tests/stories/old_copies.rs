@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel_core::bucket::{Bucket, Props};
-use cartwheel_core::id::NodeId;
-use cartwheel_core::internal::Event;
+use cartwheel_core::id::{NodeId, OpId};
+use cartwheel_core::internal::{Event, Message};
+use cartwheel_core::message::ReapMessage;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{AdminOp, Quorum, WriteOptions};
 
@@ -57,6 +58,24 @@ fn a_stale_copy_that_starts_before_its_peers_spreads_nothing() {
         "the stale copy must not count towards the quorum"
     );
     assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [0, 0, 0]);
+}
+
+#[test]
+fn a_late_request_from_before_a_rollback_does_not_hide_that_a_disk_is_stale() {
+    let mut cluster = TestCluster::new(5);
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster.advance(LONG);
+    let copies = vec![cluster.copy_disk(1), cluster.copy_disk(2)];
+    delete_and_reap(&mut cluster);
+    let fence = cluster.status(2).cluster().fence;
+    cluster.cut.extend([3, 4, 5]);
+    cluster.restart_all(copies);
+    cluster.advance(LONG);
+    cluster.deliver(2, 1, Message::Reap(ReapMessage::Ask { op: OpId(1), keys: Vec::new(), fence }));
+    cluster.advance(LONG);
+    cluster.cut.clear();
+    cluster.advance(LONG);
+    assert!(cluster.events.iter().any(|(node, event)| *node == 1 && matches!(event, Event::OldCopy { .. })));
 }
 
 #[test]

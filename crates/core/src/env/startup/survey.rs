@@ -163,6 +163,7 @@ impl Startup {
             }
             Verdict::Quarantine => {
                 assert!(self.stale.needed_since.is_none(), "a node quarantines data that others need");
+                assert!(!self.stale.peers_fences.is_empty(), "a quarantine without any peer's state");
                 for node in others() {
                     let data = self.survey.valid_answer(env, now, node).map(|answer| answer.data);
                     assert_eq!(data, Some(PeerData::Complete), "a quarantine while {node} may lack data");
@@ -267,10 +268,14 @@ impl Startup {
     /// members were silent may be stale without knowing it, so it first compares states with each that turns
     /// up.
     pub fn is_compared_with(&self, env: &Env, peer: NodeId) -> bool {
-        self.is_known_to_majority
-            || env.boot.cluster.is_none()
+        self.trusts_disk(env)
             || self.survey.compared_with.contains(&peer)
             || self.kept_after_hearing.contains(&peer)
+    }
+
+    /// Returns whether the disk is new, or a majority has accepted it.
+    pub fn trusts_disk(&self, env: &Env) -> bool {
+        self.is_known_to_majority || env.boot.cluster.is_none()
     }
 
     /// Returns whether a majority of the current members knows this boot.
@@ -381,7 +386,10 @@ impl Startup {
             self.survey.valid_answer(env, now, *node).is_some_and(|answer| answer.data == PeerData::Complete)
                 && self.stale.peers_fences.get(node) >= Some(&fence_min)
         };
-        latest.active().filter(|node| *node != env.config.node && !is_complete(node)).count() as u32
+        let listed = latest.active().filter(|node| *node != env.config.node && !is_complete(node)).count();
+        // The disk may list no other member, but some peer has shown that it is stale. Only a peer's state says
+        // who the members are now.
+        listed.max(usize::from(self.stale.peers_fences.is_empty())) as u32
     }
 }
 
