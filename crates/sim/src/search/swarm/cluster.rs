@@ -3,6 +3,7 @@
 use cartwheel_core::Quorum;
 
 use super::pick;
+use crate::scenario::faults::Fault;
 use crate::scenario::file::Scenario;
 use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, Span, TargetSpec};
 use crate::streams::Stream;
@@ -113,7 +114,10 @@ pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(12) == 0 && is_usual && !cluster.reap_after.is_zero() {
         cluster.replica_timeout = Span::from_ms(stream.between(800, 3_000));
         cluster.request_timeout = Span::from_ms(8_000);
-        cluster.reap_after = Span::from_ms(stream.between(20, 150));
+        // A sole founding member that is cut off on an old disk cannot know that others lack its tombstones.
+        if cluster.nodes > 1 || !scenario.fault.iter().any(|fault| matches!(fault, Fault::RollBack { .. })) {
+            cluster.reap_after = Span::from_ms(stream.between(20, 150));
+        }
         cluster.gossip_interval = Span::from_ms(100);
         // Each lost background message costs a timeout.
         scenario.settle = Span::from_ns(8 * scenario.settle.ns());
