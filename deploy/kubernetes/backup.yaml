@@ -7,11 +7,10 @@ kind: PersistentVolumeClaim
 metadata:
   name: cartwheel-backups
 spec:
-  # To restore, all nodes mount this volume. If your storage lacks this mode, restore them one at a time.
-  accessModes: ["ReadWriteMany"]
+  accessModes: ["ReadWriteOnce"]
   resources:
-    # Eight times the data of all nodes.
-    requests: { storage: 480Gi }
+    # Ten times the data of all nodes: eight backups, which are larger while the ring changes.
+    requests: { storage: 600Gi }
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -22,6 +21,8 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      # A job that hangs, or whose pod cannot start, must not block the next night's.
+      activeDeadlineSeconds: 72000
       template:
         spec:
           restartPolicy: OnFailure
@@ -32,30 +33,20 @@ spec:
             fsGroup: 65532
             fsGroupChangePolicy: OnRootMismatch
             seccompProfile: { type: RuntimeDefault }
-          initContainers:
-            - name: create
+          containers:
+            - name: backup
               image: cartwheel
               imagePullPolicy: IfNotPresent
-              # The folder is named after the job, so that a retry completes it.
-              args: ["backup", "create", "/backups/$(JOB)", "--rate-limit", "50MB"]
+              # A retry resumes an interrupted backup.
+              args: ["backup", "create", "/backups", "--keep", "7", "--rate-limit", "50MB"]
               env:
                 - { name: CARTWHEEL_NODE, value: "http://cartwheel:8098" }
-                - name: JOB
-                  valueFrom:
-                    fieldRef: { fieldPath: "metadata.labels['job-name']" }
-              securityContext: &restricted
+              securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: { drop: ["ALL"] }
-              volumeMounts: &backups
+              volumeMounts:
                 - { name: backups, mountPath: /backups }
-          containers:
-            - name: prune
-              image: cartwheel
-              imagePullPolicy: IfNotPresent
-              args: ["backup", "prune", "/backups", "--keep", "7"]
-              securityContext: *restricted
-              volumeMounts: *backups
           volumes:
             - name: backups
               persistentVolumeClaim: { claimName: cartwheel-backups }

@@ -1,99 +1,20 @@
 //! The folder that `cartwheel backup create` writes: a manifest, and a backup of each member.
 
-use std::collections::BTreeMap;
+mod coverage;
+mod manifest;
+
 use std::fs::{self, File, TryLockError};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail};
-use cartwheel_store::{Download, remove_directory, replace_file, size_of_tree};
+use cartwheel_store::{Download, remove_directory};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::{Deserialize, Serialize};
 
+pub use self::coverage::Redundancy;
+pub use self::manifest::{Copied, FORMAT, MANIFEST, Manifest, Member, State, is_recent};
 use crate::common::files::cannot_write;
-use crate::common::output::shell_path;
-
-pub const MANIFEST: &str = "backup.json";
-pub const FORMAT: u32 = 1;
-
-#[derive(Serialize, Deserialize)]
-pub struct Manifest {
-    pub cartwheel_backup: u32,
-    pub cluster: String,
-    pub identity: Option<String>,
-    /// The ring under which all members were copied.
-    pub ring: String,
-    pub riak_defaults: bool,
-    /// Milliseconds since the Unix epoch. The backup has all writes that were acknowledged by then.
-    pub began_ms: u64,
-    pub members: BTreeMap<String, Member>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-pub struct Member {
-    /// `None` until the member's backup is finished and verified.
-    pub copied: Option<Copied>,
-    /// Whether the others were copied without waiting for this member.
-    pub late: bool,
-}
-
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct Copied {
-    pub records: u64,
-    pub bytes: u64,
-}
-
-impl Manifest {
-    /// Returns `None` if `dir` has no manifest. A member whose files have since been removed counts as missing.
-    pub fn read(dir: &Path) -> Result<Option<Self>> {
-        let path = dir.join(MANIFEST);
-        let bytes = match fs::read(&path) {
-            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-                return Ok(None);
-            }
-            bytes => bytes.map_err(|error| anyhow!("{}: cannot read: {error}", path.display()))?,
-        };
-        let mut manifest: Self = serde_json::from_slice(&bytes)
-            .map_err(|error| anyhow!("{} is damaged, or from a later release: {error}", path.display()))?;
-        if manifest.cartwheel_backup != FORMAT
-            || manifest.members.is_empty()
-            || manifest.members.contains_key("")
-        {
-            bail!("{} is damaged, or from a later release", path.display());
-        }
-        for (name, member) in &mut manifest.members {
-            member.copied.take_if(|copied| size_of_tree(&member_folder(dir, name)) < copied.bytes);
-        }
-        Ok(Some(manifest))
-    }
-
-    pub fn write(&self, dir: &Path) -> Result<()> {
-        let path = dir.join(MANIFEST);
-        let text = serde_json::to_string_pretty(self).expect("a manifest serializes to JSON") + "\n";
-        replace_file(&path, text.as_bytes()).map_err(|error| cannot_write(&path, &error))
-    }
-
-    pub fn missing(&self) -> Vec<String> {
-        self.members
-            .iter()
-            .filter(|(_, member)| member.copied.is_none())
-            .map(|(name, _)| name.clone())
-            .collect()
-    }
-
-    pub fn check_complete(&self, dir: &Path) -> Result<()> {
-        let missing = self.missing();
-        if missing.is_empty() {
-            return Ok(());
-        }
-        let dir = shell_path(dir);
-        Err(anyhow!(
-            "{dir} is incomplete: it lacks all or part of {}; complete it with `cartwheel backup \
-             create {dir}`, or use the folders of single members in it",
-            missing.join(", ")
-        ))
-    }
-}
+use crate::common::output::{print_progress, shell_path};
 
 /// Returns the folder of a member, whose name can contain dots and slashes.
 pub fn member_folder(dir: &Path, name: &str) -> PathBuf {
@@ -106,6 +27,30 @@ pub fn remove_member(dir: &Path, name: &str) -> Result<()> {
     let folder = member_folder(dir, name);
     let removed = remove_directory(&folder).and_then(|()| Download::discard(&folder));
     removed.map_err(|error| anyhow!("cannot delete {}: {error}", folder.display()))
+}
+
+/// Deletes a backup, but only the files that `backup create` has written.
+pub fn delete(dir: &Path) -> Result<()> {
+    let _lock = lock(dir)?;
+    if let Some(manifest) = Manifest::read(dir)? {
+        for name in manifest.members.keys() {
+            remove_member(dir, name)?;
+        }
+    }
+
+    // The manifest goes last, so that the next run can finish an interrupted deletion.
+    for name in [&format!("{MANIFEST}.tmp"), MANIFEST] {
+        if let Err(error) = fs::remove_file(dir.join(name))
+            && error.kind() != ErrorKind::NotFound
+        {
+            bail!("cannot delete {}: {error}", dir.display());
+        }
+    }
+
+    if let Err(error) = fs::remove_dir(dir) {
+        print_progress(&format!("cartwheel: the folder {} stays: {error}", dir.display()));
+    }
+    Ok(())
 }
 
 /// Keeps other commands from changing `dir` until the result is dropped.
@@ -127,12 +72,12 @@ pub fn subfolders(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(folders)
 }
 
-/// Returns the backups of single nodes that `dir` stands for: the members of a complete backup, `dir` itself,
+/// Returns the backups of single nodes that `dir` stands for: the members of a usable backup, `dir` itself,
 /// or the backups that were collected in it.
 pub fn node_backups(dir: &Path) -> Result<Vec<PathBuf>> {
     if let Some(manifest) = Manifest::read(dir)? {
-        manifest.check_complete(dir)?;
-        return Ok(manifest.members.keys().map(|name| member_folder(dir, name)).collect());
+        manifest.check_usable(dir)?;
+        return Ok(manifest.present().iter().map(|name| member_folder(dir, name)).collect());
     }
     let is_node = |dir: &Path| dir.join("identity").exists() || dir.join("engine").exists();
     if is_node(dir) {

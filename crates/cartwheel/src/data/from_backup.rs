@@ -37,6 +37,8 @@ pub struct MergedBackup {
     nodes: BTreeSet<NodeId>,
     replicas: Vec<Replica>,
     damaged_records: usize,
+    /// The manifest, if the backup is one folder from `backup create`.
+    manifest: Option<Manifest>,
     now: WallTime,
     /// Holds the converted copies of format 1 backups.
     _scratch: Vec<TempDir>,
@@ -89,7 +91,8 @@ impl MergedBackup {
         let (cluster_name, cluster) = merged.context("no backup was given")?;
         let mut defaults =
             EffectiveProps { n: cluster.n, ..Config::new(NodeId(0), cluster.ring.clone()).effective_props() };
-        if Manifest::read(&dirs[0])?.is_some_and(|manifest| manifest.riak_defaults) {
+        let manifest = Manifest::read(&dirs[0])?;
+        if manifest.as_ref().is_some_and(|manifest| manifest.riak_defaults) {
             defaults.policy = Policy::OneValue;
         }
         let now = WallTime(now_ms() * 1_000);
@@ -100,6 +103,7 @@ impl MergedBackup {
             nodes,
             replicas,
             damaged_records: 0,
+            manifest: if dirs.len() == 1 { manifest } else { None },
             now,
             _scratch: scratch,
         })
@@ -130,22 +134,28 @@ impl MergedBackup {
 
     /// Returns the reasons why keys may be missing or outdated.
     pub fn doubts(&self) -> Vec<String> {
-        let ring = &self.cluster.ring;
+        let mut doubts = Vec::new();
         let is_absent = |node: &NodeId| !self.nodes.contains(node);
+
         let absent = self.cluster.active().filter(is_absent).count();
-        let homes = (0..ring.partitions()).map(|number| ring.read_homes(Partition(number), self.cluster.n));
+        if let Some(manifest) = &self.manifest {
+            doubts.extend(manifest.caveat().map(|caveat| format!("the backup {caveat}")));
+        } else if absent > 0 {
+            let absent = counted(absent, "member");
+            doubts.push(format!("the backup lacks {absent}; repeat --from-backup for each that you have"));
+        }
+
+        let ring = &self.cluster.ring;
+        let n = self.cluster.homes_per_key();
+        let homes = (0..ring.partitions()).map(|number| ring.read_homes(Partition(number), n));
         let uncovered = homes.filter(|homes| homes.iter().all(is_absent)).count();
-        let doubts = [
-            (
-                absent,
-                format!("the backup lacks {}; repeat --from-backup for each", counted(absent, "member")),
-            ),
-            (uncovered, format!("it has no replica at all of {}", counted(uncovered, "partition"))),
-            (
-                self.damaged_records,
-                format!("the backup has {}", counted(self.damaged_records, "damaged record")),
-            ),
-        ];
-        doubts.into_iter().filter(|(count, _)| *count > 0).map(|(_, doubt)| doubt).collect()
+        if uncovered > 0 {
+            doubts.push(format!("it has no replica at all of {}", counted(uncovered, "partition")));
+        }
+
+        if self.damaged_records > 0 {
+            doubts.push(format!("the backup has {}", counted(self.damaged_records, "damaged record")));
+        }
+        doubts
     }
 }

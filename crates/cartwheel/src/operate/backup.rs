@@ -2,6 +2,7 @@
 
 mod catalog;
 mod create;
+mod retention;
 mod verify;
 
 use std::num::NonZeroUsize;
@@ -14,18 +15,18 @@ use serde_json::json;
 use self::catalog::Catalog;
 use crate::common::access::Connected;
 use crate::common::client::{Client, run_command};
-use crate::common::files::keep_new_files_private;
-use crate::common::output::{CommandResult, counted, print_result, report_failure};
+use crate::common::output::{CommandResult, counted, print_result};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
-    /// Copy all members to a folder on this machine, and verify the copy.
+    /// Copy the members to a folder on this machine, and verify the copy.
     ///
-    /// The nodes keep serving, and need no free space for it. If the command is interrupted or a member is
-    /// down, run it again to add what is missing. Requires cartwheel.admin, and riak_kv.list_keys and
-    /// riak_kv.get on any.
+    /// The nodes keep serving, and need no free space for it. With N = 3, the backup is usable even if one
+    /// member is down or recovering. Short outages are retried. If the command is interrupted, run it again
+    /// within 12 hours to resume. A usable backup is never changed. Requires cartwheel.admin, and
+    /// riak_kv.list_keys and riak_kv.get on any.
     ///
-    /// Exit status: 0 if it has completed the backup, 1 if not, 2 on bad input.
+    /// Exit status: 0 if it has made a usable backup, 1 if not, 2 on bad input.
     Create(Connected<create::Args>),
     /// Read a whole backup and check that no file is missing or damaged.
     ///
@@ -38,7 +39,7 @@ pub enum Command {
     List(Connected<Place>),
     /// Delete old backups in a folder, or on the nodes.
     ///
-    /// Nothing is deleted unless the newest complete backup passes verification.
+    /// Nothing is deleted unless the newest usable backup passes verification.
     Prune(Connected<PruneArgs>),
 }
 
@@ -55,7 +56,8 @@ pub struct Place {
 pub struct PruneArgs {
     #[command(flatten)]
     place: Place,
-    /// Keep the newest N complete backups of each cluster, and the incomplete ones among them.
+    /// Keep the newest N usable backups of each cluster, and the incomplete ones among them that can be read
+    /// or resumed.
     #[arg(long, value_name = "N", value_parser = keep)]
     keep: NonZeroUsize,
     /// Only show what would be deleted.
@@ -64,7 +66,7 @@ pub struct PruneArgs {
 }
 
 fn keep(text: &str) -> Result<NonZeroUsize, &'static str> {
-    text.parse().map_err(|_| "expected 1 or more; the last complete backup is never deleted")
+    text.parse().map_err(|_| "expected 1 or more; the last usable backup is never deleted")
 }
 
 /// A folder's catalog, or a node that leads to that of the cluster.
@@ -91,15 +93,7 @@ impl Location {
 
 pub fn run(command: &Command) -> CommandResult {
     match command {
-        Command::Create(Connected { own, json, access }) => {
-            keep_new_files_private();
-            create::check_folder(&own.dir)?;
-            let client = access.client()?;
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            let result = create::run(&runtime, &client, own, *json);
-            runtime.shutdown_background();
-            Ok(result.unwrap_or_else(|why| report_failure(&why)))
-        }
+        Command::Create(args) => create::run(args),
         Command::Verify { backup } => verify::run(backup),
         Command::List(Connected { own, json, access }) => {
             Ok(run_command(list(Location::of(own, access)?, *json)))
@@ -119,10 +113,13 @@ async fn list(location: Location, json: bool) -> Result<ExitCode> {
 async fn prune(location: Location, args: &PruneArgs, json: bool) -> Result<ExitCode> {
     let catalog = location.catalog().await?;
     catalog.check_all_responded().map_err(|why| anyhow!("nothing was deleted, because {why}"))?;
-    let obsolete = catalog.obsolete(args.keep.get());
+
+    let mut obsolete = retention::obsolete(&catalog.backups, args.keep.get());
+    obsolete.retain(|backup| !backup.is_being_copied());
     if !args.dry_run {
         catalog.delete(&obsolete).await?;
     }
+
     let kept = catalog.backups.len() - obsolete.len();
     print_result(json, &json!({ "deleted": obsolete, "kept": kept, "dry_run": args.dry_run }), |_| {
         let verb = if args.dry_run { "would delete" } else { "deleted" };

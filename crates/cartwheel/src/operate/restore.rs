@@ -2,23 +2,28 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, bail};
 use cartwheel_core::membership::base_name;
 use cartwheel_node::{RestoreTarget, Settings};
 
 use super::serve::environment;
 use crate::common::backup_folder::{Manifest, member_folder};
-use crate::common::output::{CommandResult, print_success, spinner};
+use crate::common::output::{CommandResult, print_success, spinner, warn};
 
 pub const WHOLE_CLUSTER: &str = "\
 To restore a whole cluster, stop all nodes and restore each of them before starting any. This undoes
-all writes and deletes since the backups. For the nodes of `cartwheel dev --data carts`:
+all writes and deletes since the backup. For the backup `monday` of `cartwheel dev --data /tmp/carts`,
+this keeps the old data beside the new, and stops at the first error:
 
-  for node in carts/n1 carts/n2 carts/n3; do
-    mv $node/data $node/data.before
-    cartwheel restore backups/monday --config $node/node.toml
-  done
-  cartwheel dev --data carts";
+  (
+    set -e
+    cartwheel backup verify monday
+    for node in /tmp/carts/n1 /tmp/carts/n2 /tmp/carts/n3; do
+      [ ! -e $node/data ] || mv $node/data $node/data.before-$(date +%s)
+      cartwheel restore monday --config $node/node.toml
+    done
+    cartwheel dev --data /tmp/carts
+  )";
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -40,10 +45,31 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
     crate::common::files::keep_new_files_private();
     let settings = Settings::load_with(config, environment())?;
     let identity = as_another.as_deref().map_or(RestoreTarget::Itself, RestoreTarget::Another);
-    let backup = part_of(backup, &settings.file.node)?;
+
+    let mut backup = backup.clone();
+    if let Some(manifest) = Manifest::read(&backup)? {
+        manifest.check_usable(&backup)?;
+        let name = member_name(&backup, &manifest, &settings.file.node)?;
+        if let Some(caveat) = manifest.caveat() {
+            warn(&format!("the backup {caveat}"));
+        }
+
+        if manifest.missing().contains(&name) {
+            cartwheel_node::restore_as_empty(&settings, &backup, &manifest.cluster, identity)?;
+            return print_success(&format!(
+                "{} lacks {name}, so {} stays empty; restore all other nodes, then start this one with \
+                 them, and it fetches its data",
+                backup.display(),
+                settings.file.data.display()
+            ));
+        }
+        backup = member_folder(&backup, &name);
+    }
+
     let bar = spinner("copying and verifying");
     cartwheel_node::restore(&settings, &backup, identity)?;
     drop(bar);
+
     let backup = backup.display();
     let data = settings.file.data.display();
     print_success(&format!(
@@ -52,15 +78,16 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
     ))
 }
 
-/// Returns the folder of `node` if `dir` is the backup of a cluster, and `dir` otherwise.
-fn part_of(dir: &Path, node: &str) -> Result<PathBuf> {
-    let Some(manifest) = Manifest::read(dir)? else { return Ok(dir.to_owned()) };
-    manifest.check_complete(dir)?;
-    let names: Vec<String> = manifest.members.into_keys().collect();
-    match names.iter().find(|name| *name == node || base_name(name) == node) {
-        Some(name) => Ok(member_folder(dir, name)),
-        None => {
-            Err(anyhow!("{} has no backup of node {node:?}, only of {}", dir.display(), names.join(", ")))
-        }
-    }
+/// Returns the name that `node` has in the backup, which may include a generation, as in `n4~2`.
+fn member_name(dir: &Path, manifest: &Manifest, node: &str) -> Result<String> {
+    let names: Vec<&str> = manifest.members.keys().map(String::as_str).collect();
+    let Some(name) = names.iter().find(|name| **name == node || base_name(name) == node) else {
+        bail!(
+            "{} has no backup of node {node:?}, only of {}; restore those, and do not start {node} on its \
+             present data",
+            dir.display(),
+            names.join(", ")
+        );
+    };
+    Ok((*name).to_owned())
 }

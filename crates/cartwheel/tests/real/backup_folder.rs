@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Node, wait_until, wait_until_all_are_connected};
@@ -28,6 +29,19 @@ fn start_slow_backup(cluster: &Cluster, dir: &str) -> Child {
     let tables = Path::new(dir).join("n2.partial/engine/records/tables");
     wait_until("the backup is under way", || fs::read_dir(&tables).is_ok_and(|tables| tables.count() > 1));
     child
+}
+
+fn interrupt_backup(cluster: &Cluster, dir: &str) {
+    let mut command = start_slow_backup(cluster, dir);
+    command.kill().unwrap();
+    command.wait().unwrap();
+}
+
+fn edit_manifest(dir: &str, edit: impl FnOnce(&mut Value)) {
+    let path = format!("{dir}/backup.json");
+    let mut manifest = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    edit(&mut manifest);
+    fs::write(path, manifest.to_string()).unwrap();
 }
 
 fn assert_has(cluster: &Cluster, dir: &str, expected: &[String]) {
@@ -84,22 +98,134 @@ fn a_cluster_is_restored_from_a_backup_that_was_interrupted() {
 }
 
 #[test]
-fn a_second_run_adds_the_member_that_died() {
+fn a_backup_that_lacks_a_member_is_usable_and_never_changes() {
     let mut cluster = filled(3);
+    create_type(&cluster, "cache", &json!({ "w": 1 }));
     let before = contents(&cluster.nodes[0]);
     let dir = path_in(&cluster, "monday");
-    let command = start_slow_backup(&cluster, &dir);
-    cluster.nodes[1].kill();
-    let output = command.wait_with_output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stderr).contains("incomplete: missing n2;"), "{output:?}");
-    assert_is_incomplete(&cluster.nodes[0], &dir);
 
-    let written = || fs::metadata(format!("{dir}/n1/identity")).unwrap().modified().unwrap();
-    let first = written();
-    restart(&mut cluster, &[1]);
-    run(&cluster.nodes[0], &["backup", "create", &dir], 0);
-    assert_eq!(written(), first, "n1 is not copied again");
+    // The command was given only the address of the member that dies.
+    let command = start_slow_backup(&cluster, &dir);
+    cluster.nodes[0].kill();
+    let output = command.wait_with_output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let caveat = "lacks n1, so writes with w = 1 may be missing (the default of bucket type cache)";
+    for command in ["list", "verify"] {
+        let (text, _) = run(&cluster.nodes[1], &["backup", command, &dir], 0);
+        assert!(text.contains(caveat), "{text}");
+    }
+
+    restart(&mut cluster, &[0]);
+    assert!(!cluster.nodes[0].cluster_command_output(&["status"]).contains("none of n1"));
+    run(&cluster.nodes[0], &["put", "carts", "bad", "deploy"], 0);
+    assert!(run(&cluster.nodes[0], &["backup", "create", &dir], 1).1.contains("already a usable backup"));
     assert_has(&cluster, &dir, &before);
+
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    for node in &cluster.nodes {
+        let config = node.config();
+        let restore = ["restore", &dir, "--config", config.to_str().unwrap()];
+        assert!(run(node, &restore, 2).1.contains("already contains data"));
+        node.lose_disk();
+        run(node, &restore, 0);
+    }
+    restart(&mut cluster, &[0, 1, 2]);
+    assert_eq!(contents(&cluster.nodes[1]), before);
+}
+
+#[test]
+fn a_member_that_restarts_is_copied_late_and_two_restart_the_backup() {
+    let mut cluster = filled(3);
+    let before = contents(&cluster.nodes[0]);
+    for (restarted, expected) in
+        [(&[1][..], "got n2 only after an outage"), (&[1, 2], "it has missed n2, n3")]
+    {
+        let dir = path_in(&cluster, &restarted.len().to_string());
+        interrupt_backup(&cluster, &dir);
+        for index in restarted {
+            cluster.nodes[*index].kill();
+        }
+        restart(&mut cluster, restarted);
+
+        let (_, log) = run(&cluster.nodes[0], &["backup", "create", &dir], 0);
+        assert!(log.contains(expected), "{log}");
+        assert_has(&cluster, &dir, &before);
+    }
+}
+
+#[test]
+fn a_ring_change_that_begins_during_a_backup_restarts_it() {
+    let cluster = filled(4);
+    let before = contents(&cluster.nodes[0]);
+    let dir = path_in(&cluster, "monday");
+
+    let command = start_slow_backup(&cluster, &dir);
+    let pid = Pid::from_child(&command);
+    kill_process(pid, Signal::STOP).unwrap();
+    cluster.nodes[0].cluster_command_output(&["leave", "n4"]);
+    cluster.nodes[0].cluster_command_output(&["commit"]);
+    kill_process(pid, Signal::CONT).unwrap();
+
+    let output = command.wait_with_output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("the ring has changed"), "{output:?}");
+    assert_has(&cluster, &dir, &before);
+}
+
+#[test]
+fn a_second_run_destroys_no_value_that_can_be_read() {
+    let cluster = Cluster::of_three();
+    let node = &cluster.nodes[0];
+    let parent = path_in(&cluster, "backups");
+    let [damaged, insufficient] = ["damaged", "insufficient"].map(|name| format!("{parent}/{name}"));
+    run(node, &["put", "carts", "alice", "GOOD", "-w", "all"], 0);
+    run(node, &["backup", "create", &damaged], 0);
+    run(node, &["backup", "create", &insufficient], 0);
+    run(node, &["put", "carts", "alice", "BAD", "-w", "all"], 0);
+
+    fs::remove_dir_all(format!("{damaged}/n3/engine")).unwrap();
+    assert!(run(node, &["backup", "verify", &damaged], 1).1.contains("files of n3 have been lost"));
+    assert!(run(node, &["backup", "create", &damaged], 1).1.contains("name a new folder"));
+
+    edit_manifest(&insufficient, |manifest| {
+        manifest["members"]["n2"]["copied"].take();
+        manifest["members"]["n3"]["copied"].take();
+    });
+    assert!(!run(node, &["backup", "verify", &insufficient], 1).1.contains("backup create"));
+    run(node, &["backup", "create", &insufficient], 0);
+
+    let listed = run_json(node, &["backup", "list", &parent], 0);
+    for (index, value) in ["BAD", "GOOD", "GOOD"].into_iter().enumerate() {
+        let n1 = format!("{}/n1", listed[index]["name"].as_str().unwrap());
+        assert!(run(node, &["export", "-", "--format", "jsonl", "--from-backup", &n1], 0).0.contains(value));
+    }
+}
+
+#[test]
+fn the_nightly_job_resumes_tonights_attempt_and_clears_earlier_ones() {
+    let cluster = filled(3);
+    let node = &cluster.nodes[0];
+    let parent = path_in(&cluster, "backups");
+    let job = ["backup", "create", &parent, "--keep", "2"];
+
+    let yesterday = format!("{parent}/yesterday");
+    interrupt_backup(&cluster, &yesterday);
+    edit_manifest(&yesterday, |manifest| {
+        manifest["began_ms"] = json!(manifest["began_ms"].as_u64().unwrap() - 86_400_000);
+    });
+    fs::create_dir(format!("{parent}/2026-11-28T020000Z")).unwrap();
+    fs::create_dir(format!("{parent}/photos")).unwrap();
+    let first = run_json(node, &job, 0);
+    assert_eq!(first["deleted"], json!([yesterday]));
+
+    let tonight = format!("{parent}/tonight");
+    interrupt_backup(&cluster, &tonight);
+    assert_eq!(run_json(node, &job, 0)["path"], tonight);
+
+    assert_eq!(run_json(node, &job, 0)["deleted"], json!([first["path"]]));
+    assert_eq!(fs::read_dir(&parent).unwrap().count(), 3, "two backups, and the photos");
+    assert!(run(node, &["backup", "create", &tonight, "--keep", "2"], 2).1.contains("is a backup"));
 }
 
 #[test]

@@ -55,7 +55,9 @@ pub use config::{
 pub use error::FileError;
 pub use health::{CheckReport, CheckState, HealthReport};
 pub use lifecycle::degraded;
-pub use lifecycle::restore::{RestoreError, RestoreTarget, preview_read_back, read_back, restore};
+pub use lifecycle::restore::{
+    RestoreError, RestoreTarget, preview_read_back, read_back, restore, restore_as_empty,
+};
 pub use lifecycle::start::{RunError, RunningNode, StartError, check_files, rebuild, set_aside, start};
 pub use metrics::MemoryReport;
 pub use metrics::counters::Counters;

@@ -86,7 +86,7 @@ impl Engine {
         let began = std::time::SystemTime::now();
         let copied = self.copy_via(&partial, to);
         if copied.is_ok()
-            && let Err(error) = self.record_backup(began)
+            && let Err(error) = self.record_backup(catalog::BackupScope::Node, began)
         {
             tracing::warn!(%error, "could not record the time of the backup");
         }

@@ -52,7 +52,7 @@ fn read_file(path: PathBuf) -> Result<Option<Cluster>, OpenError> {
     Ok(decode(&bytes).inspect_err(log).ok())
 }
 
-fn decode(bytes: &[u8]) -> Result<Cluster, String> {
+pub fn decode(bytes: &[u8]) -> Result<Cluster, String> {
     match bytes.split_first_chunk::<HEADER_BYTES>() {
         Some(([FORMAT, crc @ ..], payload)) if u32::from_le_bytes(*crc) == checksum(payload) => {
             decode_cluster(payload).map_err(|error| error.to_string())

@@ -7,7 +7,7 @@ use cartwheel_core::Key;
 use cartwheel_core::internal::Record;
 use cartwheel_core::storage::StorageError;
 
-use crate::backup::catalog;
+use crate::backup::catalog::{self, BackupScope};
 use crate::database::Tokens;
 use crate::engine::Engine;
 use crate::{Backup, BackupError, DiskUsage, KeyCounts, PartitionStats, ScrubProgress, StoredBackup};
@@ -62,13 +62,17 @@ impl Inspector {
         catalog::prune(dir, backups, kept, names)
     }
 
-    /// Returns when the last complete backup began, in seconds since the Unix epoch.
-    pub fn last_backup(&self) -> Option<u64> {
-        self.0.upgrade()?.last_backup()
+    /// Returns when the last backup of `scope` began, in seconds since the Unix epoch.
+    pub fn last_backup(&self, scope: BackupScope) -> Option<u64> {
+        self.0.upgrade()?.last_backup(scope)
     }
 
+    /// Records a backup of the whole cluster that includes this node.
     pub fn record_backup(&self, began: SystemTime) -> io::Result<()> {
-        self.engine()?.record_backup(began).map_err(io::Error::other)
+        for scope in [BackupScope::Node, BackupScope::Cluster] {
+            self.engine()?.record_backup(scope, began).map_err(io::Error::other)?;
+        }
+        Ok(())
     }
 
     fn engine(&self) -> io::Result<Arc<Engine>> {

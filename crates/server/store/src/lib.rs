@@ -67,7 +67,7 @@ mod verify;
 mod worker;
 mod yielding;
 
-pub use backup::catalog::{StoredBackup, size_of_tree};
+pub use backup::catalog::{BackupScope, StoredBackup, size_of_tree};
 pub use backup::download::{Download, DownloadError};
 pub use backup::{Backup, BackupError};
 pub use committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX};

@@ -46,6 +46,14 @@ impl RestoreError {
 }
 
 impl Store {
+    /// Checks that `dir` has no data, for a node that the backup of its cluster lacks.
+    pub fn restore_as_empty(dir: &Path) -> Result<(), RestoreError> {
+        if data_files(dir).is_ok_and(|names| !names.is_empty()) {
+            return Err(RestoreError::Occupied { path: dir.to_owned() });
+        }
+        Ok(())
+    }
+
     /// Copies a backup to the data directory `dir`, which must be missing or empty, and makes `identity` its
     /// owner. If the backup belongs to another identity, the copy gets a new store ID. `change` modifies the
     /// cluster state in the copy.

@@ -1,7 +1,6 @@
 //! `cartwheel backup list` and `prune`, for the backups in a folder or on the nodes.
 
-use std::collections::BTreeMap;
-use std::fs;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,7 +10,8 @@ use cartwheel_store::size_of_tree;
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use crate::common::backup_folder::{self, MANIFEST, Manifest};
+use super::retention::successors;
+use crate::common::backup_folder::{self, MANIFEST, Manifest, State};
 use crate::common::client::Client;
 use crate::common::duration::{age, date};
 use crate::common::output::{print_progress, spinner, warn};
@@ -21,20 +21,104 @@ use crate::common::table::Table;
 /// Generous, because a node first verifies a backup that it keeps.
 const PRUNE_TIMEOUT: Duration = Duration::from_hours(6);
 
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 pub struct Backup {
     pub name: String,
-    cluster: String,
+    pub cluster: String,
     #[serde(skip)]
-    identity: Option<String>,
+    pub identity: Option<String>,
     /// Empty for a backup on the nodes.
     #[serde(skip)]
-    path: PathBuf,
-    began_ms: u64,
+    pub path: PathBuf,
+    pub began_ms: u64,
+    ended_ms: Option<u64>,
     bytes: u64,
+    /// Whether the backup has all members.
     complete: bool,
+    pub usable: bool,
+    #[serde(skip)]
+    pub state: State,
+    /// Whether any member is finished, so that values can be read from it.
+    #[serde(skip)]
+    pub has_values: bool,
     /// The members that the backup lacks, or that did not respond.
     missing: Vec<String>,
+    /// Which writes a usable backup may lack, and why.
+    caveat: Option<String>,
+}
+
+impl Backup {
+    fn in_folder(path: PathBuf, manifest: Manifest) -> Self {
+        let state = manifest.state();
+        let usable = state == State::Usable;
+        let missing = manifest.missing();
+        Self {
+            name: path.display().to_string(),
+            bytes: size_of_tree(&path),
+            path,
+            complete: usable && missing.is_empty(),
+            usable,
+            state,
+            has_values: !manifest.present().is_empty(),
+            missing,
+            caveat: if usable { manifest.caveat() } else { None },
+            began_ms: manifest.began_ms,
+            ended_ms: manifest.ended_ms,
+            cluster: manifest.cluster,
+            identity: manifest.identity,
+        }
+    }
+
+    /// Returns a backup from `cluster backup` whose parts have yet to be counted.
+    pub fn on_nodes(name: &str, cluster: &str, began_ms: u64) -> Self {
+        Self {
+            name: name.to_owned(),
+            cluster: cluster.to_owned(),
+            identity: None,
+            path: PathBuf::new(),
+            began_ms,
+            ended_ms: None,
+            bytes: 0,
+            complete: false,
+            usable: false,
+            state: State::Insufficient,
+            has_values: false,
+            missing: Vec::new(),
+            caveat: None,
+        }
+    }
+
+    /// Counts the part that `member` has. The nodes take their snapshots in no order, so all are needed.
+    fn add_part(&mut self, member: &str, part: &NodeBackup) {
+        self.began_ms = self.began_ms.min(part.began_ms);
+        self.bytes += part.bytes;
+        if part.finished {
+            self.has_values = true;
+            self.missing.retain(|name| name != member);
+        }
+
+        if self.missing.is_empty() {
+            self.complete = true;
+            self.usable = true;
+            self.state = State::Usable;
+        }
+    }
+
+    pub fn is_being_copied(&self) -> bool {
+        self.state == State::Unfinished && backup_folder::lock(&self.path).is_err()
+    }
+
+    fn describe_state(&self) -> String {
+        let missing = self.missing.join(", ");
+        match (self.state, &self.caveat) {
+            (State::Usable, None) => "complete".to_owned(),
+            (State::Usable, Some(caveat)) if self.complete => format!("complete, but {caveat}"),
+            (State::Usable, Some(caveat)) => format!("usable, but {caveat}"),
+            (State::Unfinished, _) => format!("lacks {missing} (unfinished)"),
+            (State::Insufficient, _) => format!("lacks {missing} (incomplete)"),
+            (State::Damaged, _) => format!("lacks {missing} (damaged)"),
+        }
+    }
 }
 
 pub struct Catalog {
@@ -46,9 +130,6 @@ pub struct Catalog {
 
 impl Catalog {
     fn new(mut backups: Vec<Backup>, nodes: Vec<Result<Client, String>>) -> Self {
-        for backup in &mut backups {
-            backup.complete = backup.missing.is_empty();
-        }
         backups.sort_by_key(|backup| std::cmp::Reverse(backup.began_ms));
         Self { backups, nodes }
     }
@@ -60,16 +141,7 @@ impl Catalog {
         let mut backups = Vec::new();
         for path in folders.into_iter().filter(|path| !path.ends_with("lost+found")) {
             match Manifest::read(&path) {
-                Ok(Some(manifest)) => backups.push(Backup {
-                    name: path.display().to_string(),
-                    missing: manifest.missing(),
-                    cluster: manifest.cluster,
-                    identity: manifest.identity,
-                    began_ms: manifest.began_ms,
-                    bytes: size_of_tree(&path),
-                    path,
-                    complete: false,
-                }),
+                Ok(Some(manifest)) => backups.push(Backup::in_folder(path, manifest)),
                 Ok(None) if path.join("identity").exists() => print_progress(&format!(
                     "cartwheel: skipping {}, which belongs to one node; omit DIR for the backups on \
                      the nodes",
@@ -90,18 +162,14 @@ impl Catalog {
         for member in &members {
             let found =
                 async { member.client(client)?.get::<Vec<NodeBackup>>("/cartwheel/backups").await }.await;
-            for NodeBackup { name, began_ms, bytes, finished } in found.iter().flatten() {
-                let backup = backups.entry(name.clone()).or_insert_with(|| Backup {
-                    name: name.clone(),
-                    cluster: cluster.clone(),
-                    began_ms: *began_ms,
+            for part in found.iter().flatten() {
+                let backup = backups.entry(part.name.clone()).or_insert_with(|| Backup {
                     missing: members.iter().map(|member| member.name.clone()).collect(),
-                    ..Backup::default()
+                    ..Backup::on_nodes(&part.name, &cluster, part.began_ms)
                 });
-                backup.began_ms = backup.began_ms.min(*began_ms);
-                backup.bytes += bytes;
-                backup.missing.retain(|name| !finished || *name != member.name);
+                backup.add_part(&member.name, part);
             }
+
             let node = found.and(member.client(client));
             nodes.push(node.map_err(|why| format!("the backups of {} are unknown: {why}", member.name)));
         }
@@ -114,43 +182,39 @@ impl Catalog {
 
     pub fn table(&self) -> String {
         let mut table = Table::new(["backup", "cluster", "began", "age", "size", "state"]);
-        for Backup { name, cluster, began_ms, bytes, missing, .. } in &self.backups {
-            let state =
-                if missing.is_empty() { "complete".into() } else { format!("lacks {}", missing.join(", ")) };
+        for backup @ Backup { name, cluster, began_ms, bytes, .. } in &self.backups {
+            let state = backup.describe_state();
             table.row(&[name, cluster, &date(*began_ms), &age(*began_ms), &HumanBytes(*bytes), &state]);
         }
         if table.is_empty() { "there are no backups".into() } else { table.to_string() }
     }
 
-    /// Returns the backups that are older than `keep` complete ones of their cluster.
-    pub fn obsolete(&self, keep: usize) -> Vec<&Backup> {
-        self.backups.iter().filter(|backup| self.successors(backup).count() >= keep).collect()
-    }
-
-    /// Returns the later complete backups of the same cluster, newest first.
-    fn successors(&self, of: &Backup) -> impl Iterator<Item = &Backup> {
-        self.backups.iter().filter(move |other| {
-            other.complete
-                && other.began_ms > of.began_ms
-                && (&other.cluster, &other.identity) == (&of.cluster, &of.identity)
-        })
-    }
-
-    /// Deletes `obsolete` backups, after verifying the newest complete one.
-    pub async fn delete(&self, obsolete: &[&Backup]) -> Result<()> {
-        let newest = obsolete.iter().filter_map(|backup| self.successors(backup).next());
-        let newest: BTreeMap<_, _> = newest.map(|backup| (&backup.name, &backup.path)).collect();
-        let unverified = |why| anyhow!("nothing was deleted, because the newest backup is not intact: {why}");
-        if self.nodes.is_empty() {
-            for path in newest.values() {
-                super::verify::verify_all(path).map_err(unverified)?;
-            }
-            return obsolete.iter().try_for_each(|backup| delete_folder(&backup.path));
+    /// Verifies the newest usable folder of each cluster that would lose values with the `obsolete` ones.
+    pub fn verify_successors(&self, obsolete: &[&Backup]) -> Result<()> {
+        let with_values = obsolete.iter().filter(|backup| backup.has_values);
+        let newest = with_values.filter_map(|backup| successors(&self.backups, backup).next());
+        for path in BTreeSet::from_iter(newest.map(|backup| &backup.path)) {
+            super::verify::verify_all(path).map_err(|why| unverified(&why))?;
         }
-        let Some(keep) = newest.into_keys().next() else { return Ok(()) };
+        Ok(())
+    }
+
+    /// Deletes `obsolete` backups, after verifying the newest usable one.
+    pub async fn delete(&self, obsolete: &[&Backup]) -> Result<()> {
+        if self.nodes.is_empty() {
+            self.verify_successors(obsolete)?;
+            for backup in obsolete {
+                backup_folder::delete(&backup.path)?;
+            }
+            return Ok(());
+        }
+
+        let newest = obsolete.iter().find_map(|backup| successors(&self.backups, backup).next());
+        let Some(Backup { name: keep, .. }) = newest else { return Ok(()) };
+
         let _bar = spinner("verifying the newest backup");
         // No member may delete its part of the last good backup because another's successor is damaged.
-        self.prune_on_nodes(keep, &[]).await.map_err(unverified)?;
+        self.prune_on_nodes(keep, &[]).await.map_err(|why| unverified(&why))?;
         self.prune_on_nodes(keep, obsolete).await
     }
 
@@ -168,15 +232,6 @@ impl Catalog {
     }
 }
 
-/// Deletes only what `backup create` has written.
-fn delete_folder(dir: &Path) -> Result<()> {
-    let _lock = backup_folder::lock(dir)?;
-    let Some(manifest) = Manifest::read(dir)? else { return Ok(()) };
-    manifest.members.keys().try_for_each(|name| backup_folder::remove_member(dir, name))?;
-    fs::remove_file(dir.join(MANIFEST))
-        .map_err(|error| anyhow!("cannot delete {}: {error}", dir.display()))?;
-    if let Err(error) = fs::remove_dir(dir) {
-        print_progress(&format!("cartwheel: the folder {} stays: {error}", dir.display()));
-    }
-    Ok(())
+fn unverified(why: &Error) -> Error {
+    anyhow!("nothing was deleted, because the newest backup is not intact: {why}")
 }

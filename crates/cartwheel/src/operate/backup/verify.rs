@@ -6,7 +6,6 @@ use anyhow::{Result, anyhow, bail};
 use cartwheel_store::{Store, VerifiedBackup};
 
 use crate::common::backup_folder::{Manifest, member_folder, node_backups};
-use crate::common::duration::date;
 use crate::common::output::{CommandResult, counted, print_success, report_failure, spinner};
 
 pub fn run(backup: &Path) -> CommandResult {
@@ -29,20 +28,27 @@ pub fn verify_all(dir: &Path) -> Result<Vec<String>> {
         let path = backup.display();
         bar.set_message(path.to_string());
         let verified = Store::verify(&backup, |records| bar.set_position(records)).map_err(|why| {
-            anyhow!("{path} cannot be restored: {why}; copy it again, or use another backup")
+            anyhow!("{path} cannot be restored: {why}; use another copy of it, or another backup")
         })?;
         if let Some(manifest) = &manifest {
             let copied = manifest.members.get(&verified.owner.node).and_then(|member| member.copied);
             if member_folder(dir, &verified.owner.node) != backup
                 || copied.map(|copied| copied.records) != verified.records
             {
-                bail!("{path} does not belong to this backup; copy it again");
+                bail!("{path} does not belong to this backup; use another copy of it, or another backup");
             }
         }
         lines.push(format!("{path} {}", describe(&verified)));
     }
+
     if let Some(manifest) = manifest {
-        lines.push(format!("{} is complete, and began at {}.", dir.display(), date(manifest.began_ms)));
+        let kind = if manifest.missing().is_empty() { "complete" } else { "usable" };
+        lines.push(format!("{} is {kind}, and {}.", dir.display(), manifest.period()));
+        if let Some(caveat) = manifest.caveat() {
+            lines.push(format!(
+                "It {caveat}. It has all other writes that were acknowledged before it began."
+            ));
+        }
     }
     Ok(lines)
 }

@@ -66,12 +66,15 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
     }
     if failed.is_empty() {
         if all.iter().any(|result| result.kept) {
-            warn(&"some backups are older; keys deleted since then may reappear after a restore");
+            warn(
+                &"some backups are older; a restore mixes old and new values, and deleted keys may reappear",
+            );
         }
         return Ok(ExitCode::SUCCESS);
     }
     Ok(report_failure(&format!(
-        "the backup is incomplete: missing {}; run the same command again to complete it",
+        "the backup is incomplete: missing {}; running the same command again adds their data as of then, \
+         which a restore or export prefers to the older values, so use a new name unless you retry now",
         failed.join(", ")
     )))
 }

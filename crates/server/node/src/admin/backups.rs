@@ -20,6 +20,9 @@ pub struct Header {
     pub store: UserBytes,
     /// The node's setting, which decides whether clients see the siblings of untyped buckets.
     pub riak_defaults: bool,
+    /// The node's default write quorum. Release 0.1.3 does not send it.
+    #[serde(default)]
+    pub w: Option<u8>,
 }
 
 /// `POST data/backup-page`, which returns the next records for a [`cartwheel_store::Download`].
@@ -32,7 +35,7 @@ pub struct PageRequest {
     pub after: UserBytes,
 }
 
-/// `POST backups/record`, which tells a node that it is part of a complete backup.
+/// `POST backups/record`, which tells a node that it is part of a usable backup.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RecordRequest {
@@ -66,18 +69,26 @@ pub struct PruneRequest {
     pub delete: Vec<String>,
 }
 
-/// The response to `GET cluster/backups`: each member's
-/// [`backed_up_at`](crate::DiskReport::backed_up_at), or `None` if it did not report it.
+/// The response to `GET cluster/backups`: when the last backup of each member's data began, as in
+/// [`backed_up_at`](crate::DiskReport::backed_up_at), or `None` if the member did not respond.
 pub type LastBackups = BTreeMap<String, Option<u64>>;
 
 impl ClientApi {
     pub(crate) async fn last_backups(&self) -> Result<LastBackups, AdminError> {
         let directory = self.send_request(NodeRequest::Directory).await?;
         let mut times = LastBackups::new();
+        let mut of_cluster = 0;
         for (node, summary) in self.survey(&directory, Question::summary()).await {
             let summary: serde_json::Value =
                 serde_json::from_slice(&summary.unwrap_or_default()).unwrap_or_default();
-            times.insert(directory.name(node), summary["status"]["disk"]["backed_up_at"].as_u64());
+            let disk = &summary["status"]["disk"];
+            times.insert(directory.name(node), disk["backed_up_at"].as_u64());
+            of_cluster = of_cluster.max(disk["cluster_backed_up_at"].as_u64().unwrap_or(0));
+        }
+
+        // A usable backup also has the data of members that were down, or that have joined since.
+        for time in times.values_mut().flatten() {
+            *time = of_cluster.max(*time);
         }
         Ok(times)
     }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
-use cartwheel_store::{DiskUsage, KeyCounts, ScrubProgress};
+use cartwheel_store::{BackupScope, DiskUsage, KeyCounts, ScrubProgress};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -54,6 +54,9 @@ pub struct DiskReport {
     /// reported by earlier releases.
     #[serde(default)]
     pub backed_up_at: Option<u64>,
+    /// Likewise, for the last backup of the whole cluster that includes this node.
+    #[serde(default)]
+    pub cluster_backed_up_at: Option<u64>,
 }
 
 /// The sequence numbers of the last scrub or compaction to start and to finish. They restart at 1 whenever
@@ -79,11 +82,15 @@ impl ClientApi {
             return None;
         }
         let inspector = self.inspector.clone();
-        let read = move || (inspector.health(), inspector.key_counts(), inspector.last_backup());
-        let (health, counts, last_backup) =
-            timeout(DISK_TIMEOUT, runtime::blocking(read)).await.ok()?.ok()?;
-        let report = DiskReport::of(health?, counts, self.damaged_files.load(Ordering::Relaxed));
-        Some(DiskReport { backed_up_at: last_backup.or(Some(0)), ..report })
+        let damaged_files = self.damaged_files.load(Ordering::Relaxed);
+        let read = move || {
+            Some(DiskReport {
+                backed_up_at: inspector.last_backup(BackupScope::Node).or(Some(0)),
+                cluster_backed_up_at: inspector.last_backup(BackupScope::Cluster).or(Some(0)),
+                ..DiskReport::of(inspector.health()?, inspector.key_counts(), damaged_files)
+            })
+        };
+        timeout(DISK_TIMEOUT, runtime::blocking(read)).await.ok()?.ok()?
     }
 }
 
@@ -112,6 +119,7 @@ impl DiskReport {
             keys: counts.map(|counts| counts.keys),
             tombstones: counts.map(|counts| counts.tombstones),
             backed_up_at: None,
+            cluster_backed_up_at: None,
         }
     }
 }

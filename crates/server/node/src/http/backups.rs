@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cartwheel_core::Key;
+use cartwheel_core::{Key, Quorum};
 use cartwheel_riak::props::Owner;
 use cartwheel_store::{Backup, BackupError, Inspector};
 use http::{HeaderValue, StatusCode};
@@ -19,11 +19,14 @@ use crate::{AdminError, BackupReport, BackupRequest, runtime};
 impl ClientApi {
     /// Fails if the node is still fetching its data, because the backup would wrongly appear complete.
     async fn check_has_its_data(&self) -> Result<(), AdminError> {
-        let Some(why) = self.send_request(NodeRequest::LackOfData).await? else { return Ok(()) };
-        Err(AdminError::new(
-            "incomplete",
-            format!("cannot back up yet: {why}; wait with `cartwheel cluster transfers --watch`"),
-        ))
+        refuse_if(self.send_request(NodeRequest::LackOfData).await?)
+    }
+
+    /// Fails if the node may lack writes that it has acknowledged. What it fetches for a ring change does not
+    /// matter to a backup of all members, because the former homes still have that.
+    async fn check_has_lost_nothing(&self) -> Result<(), AdminError> {
+        let report = self.send_request(NodeRequest::Status).await?;
+        refuse_if(if report.recovering > 0 { report.lack_of_data() } else { report.held_back })
     }
 
     pub(super) async fn back_up(
@@ -68,14 +71,19 @@ impl ClientApi {
     }
 
     pub(super) async fn backup_header(&self) -> Result<Response, AdminError> {
-        self.check_has_its_data().await?;
+        self.check_has_lost_nothing().await?;
+
         let props = self.props_of(&Owner::Type(Key::DEFAULT_TYPE.to_vec())).await?;
+        let riak_defaults = props.as_ref().is_some_and(|props| props.riak_defaults);
+        let defaults = props.map(|props| props.effective_props);
+        let w = defaults.and_then(|defaults| defaults.w.resolve(Quorum::Majority, defaults.n).ok());
+
         let store = UserBytes(self.on_disk(Inspector::backup_header).await?);
-        json(&Header { store, riak_defaults: props.is_some_and(|props| props.riak_defaults) })
+        json(&Header { store, riak_defaults, w })
     }
 
     pub(super) async fn backup_page(&self, request: PageRequest) -> Result<Response, AdminError> {
-        self.check_has_its_data().await?;
+        self.check_has_lost_nothing().await?;
         let PageRequest { source, tokens, after } = request;
         let page = self.on_disk(move |store| store.backup_page(&source, &tokens, after.0)).await?;
         Ok(pages::render(StatusCode::OK, HeaderValue::from_static("application/octet-stream"), page))
@@ -112,6 +120,12 @@ impl ClientApi {
         let result = result.map_err(|_| AdminError::new("stopping", "the node is stopping"))?;
         result.map_err(|error| AdminError::new("storage_failed", error.to_string()))
     }
+}
+
+fn refuse_if(lack_of_data: Option<String>) -> Result<(), AdminError> {
+    let Some(why) = lack_of_data else { return Ok(()) };
+    let message = format!("cannot back up yet: {why}; wait with `cartwheel cluster transfers --watch`");
+    Err(AdminError::new("incomplete", message))
 }
 
 fn is_refused(error: &BackupError) -> bool {

@@ -99,6 +99,22 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
     Ok(Store::restore(backup, &file.data, &identity, change)?)
 }
 
+/// Prepares a node that the `backup` of `cluster` lacks to start empty with the restored ones. Fails if it has
+/// data, with which it would take them for stale copies.
+pub fn restore_as_empty(
+    settings: &Settings,
+    backup: &Path,
+    cluster: &str,
+    target: RestoreTarget,
+) -> Result<(), RestoreError> {
+    let file = &settings.file;
+    let owner = Identity { cluster: cluster.to_owned(), node: file.node.clone() };
+    if let Err(mismatch) = check_names(&owner, &file.cluster, &file.node, target) {
+        return Err(RestoreError::Names { backup: backup.to_owned(), mismatch: Box::new(mismatch) });
+    }
+    Ok(Store::restore_as_empty(&file.data)?)
+}
+
 /// Merges those records from the directory `old` that `takes` accepts into the node's data. The node must be
 /// stopped. Returns the number of unreadable regions.
 pub fn read_back(

@@ -218,6 +218,11 @@ fn disk(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
             "When the last complete backup of this node began; 0 if there was none",
             report.backed_up_at.unwrap_or(0),
         ),
+        (
+            "cluster_backup_timestamp_seconds",
+            "When the last usable backup of the whole cluster that includes this node began; 0 if there was none",
+            report.cluster_backed_up_at.unwrap_or(0),
+        ),
     ] {
         out.gauge(name, help, value as f64)?;
     }

@@ -12,8 +12,24 @@ use crate::file_system::{remove_directory, with_suffix};
 use crate::state_file::StateFile;
 use crate::{Identity, OpenError, Store};
 
-/// The file in the engine's directory with the time of the last backup.
-const LAST_BACKUP: &str = "backed-up";
+/// What a backup has copied.
+#[derive(Clone, Copy, Debug)]
+pub enum BackupScope {
+    /// At least this node's data.
+    Node,
+    /// The whole cluster's data.
+    Cluster,
+}
+
+impl BackupScope {
+    /// Returns the file in the engine's directory with the time of the last such backup.
+    fn file(self) -> &'static str {
+        match self {
+            Self::Node => "backed-up",
+            Self::Cluster => "cluster-backed-up",
+        }
+    }
+}
 
 #[derive(Clone, Debug)]
 pub struct StoredBackup {
@@ -85,16 +101,16 @@ impl Engine {
         Ok(backups)
     }
 
-    /// Returns when the last complete backup began, in seconds since the Unix epoch.
-    pub fn last_backup(&self) -> Option<u64> {
-        StateFile::read(&self.path().join(LAST_BACKUP)).ok()??.number("began").ok()
+    /// Returns when the last backup of `scope` began, in seconds since the Unix epoch.
+    pub fn last_backup(&self, scope: BackupScope) -> Option<u64> {
+        StateFile::read(&self.path().join(scope.file())).ok()??.number("began").ok()
     }
 
-    pub fn record_backup(&self, began: SystemTime) -> Result<(), OpenError> {
+    pub fn record_backup(&self, scope: BackupScope, began: SystemTime) -> Result<(), OpenError> {
         let seconds = |time: SystemTime| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         // A time in the future comes from a wrong clock.
-        let last = self.last_backup().filter(|last| *last <= seconds(SystemTime::now()));
+        let last = self.last_backup(scope).filter(|last| *last <= seconds(SystemTime::now()));
         let began = seconds(began).max(last.unwrap_or(0));
-        StateFile::write(&self.path().join(LAST_BACKUP), "The last backup.", &[("began", began.to_string())])
+        StateFile::write(&self.path().join(scope.file()), "The last backup.", &[("began", began.to_string())])
     }
 }

@@ -45,6 +45,12 @@ fn damaged() -> DownloadError {
 }
 
 impl Download {
+    /// Returns the cluster state in a store's `header`, unless it is missing or damaged.
+    pub fn cluster_in(header: &Bytes) -> Option<Cluster> {
+        let page = Page::decode(header)?;
+        ["cluster", "cluster.copy"].into_iter().find_map(|name| cluster_file::decode(page.get(name)?).ok())
+    }
+
     /// Starts a backup that will replace the directory `to`.
     pub fn start(to: &Path, header: &Bytes) -> Result<Self, DownloadError> {
         let page = Page::decode(header).ok_or_else(damaged)?;
@@ -70,11 +76,14 @@ impl Download {
 
     /// Continues an interrupted backup. Returns `None` if there is none from the boot that sent `header`.
     pub fn resume(to: &Path, header: &Bytes) -> Option<Self> {
+        let page = Page::decode(header)?;
+        Self::reopen(to).filter(|download| page.get(pages::SOURCE) == Some(download.source.as_bytes()))
+    }
+
+    /// Opens an interrupted backup, whichever boot it is from.
+    pub fn reopen(to: &Path) -> Option<Self> {
         let partial = with_suffix(to, PARTIAL);
         let source = pages::source_of(BootFile::read(&partial).ok()??);
-        if Page::decode(header)?.get(pages::SOURCE)? != source.as_bytes() {
-            return None;
-        }
         let cluster = cluster_file::read(&partial).ok()??;
         let builder = Builder::resume(&engine::directory(&partial)).ok()?;
         Some(Self { to: to.to_owned(), partial, builder, source, cluster })

@@ -1,0 +1,227 @@
+//! One attempt at a backup, which can outlast interruptions and restarts of the command.
+//!
+//! All members are copied partition by partition, in the [order](super::order) in which records move. A member
+//! that misses its turn is *late*. Its copy of a write may have moved to a member that was already read, so it
+//! counts against the backup's redundancy even if it is copied afterwards.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, bail};
+use cartwheel_core::anti_entropy::Leaf;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::ring::Partition;
+use cartwheel_node::backups::PageRequest;
+use cartwheel_store::{Download, DownloadError, size_of_tree};
+
+use super::meter::Meter;
+use super::sources::{Finder, Sources};
+use crate::common::backup_folder::{self, Copied, Manifest, State, is_recent, member_folder};
+use crate::common::duration::{age, now_ms};
+use crate::common::output::counted;
+
+/// How often a long backup checks that the ring still has the same target.
+const RING_CHECK_INTERVAL: Duration = Duration::from_mins(1);
+
+pub struct Attempt {
+    pub dir: PathBuf,
+    pub manifest: Manifest,
+    downloads: BTreeMap<String, Download>,
+}
+
+/// Why copying has stopped early.
+pub enum Interruption {
+    MemberFailed {
+        name: String,
+        why: String,
+    },
+    /// The ring has a new target, an absent member has returned, or nobody responds.
+    ClusterChanged,
+    /// This machine has failed, so a retry would not help.
+    Local(anyhow::Error),
+}
+
+impl From<anyhow::Error> for Interruption {
+    fn from(error: anyhow::Error) -> Self {
+        Self::Local(error)
+    }
+}
+
+impl Attempt {
+    pub fn new(dir: &Path, sources: &Sources) -> Self {
+        let mut manifest = sources.manifest();
+        for (name, member) in &mut manifest.members {
+            member.late = sources.errors.contains_key(name);
+        }
+        Self { dir: dir.to_owned(), manifest, downloads: BTreeMap::new() }
+    }
+
+    /// Continues the attempt in `dir`. The error says why that is impossible or unsafe.
+    pub fn resume(dir: &Path, mut manifest: Manifest, sources: &Sources) -> Result<Self> {
+        let fresh = sources.manifest();
+        if manifest.state() != State::Unfinished {
+            bail!("it lacks {}", manifest.missing().join(", "));
+        }
+        if !is_recent(manifest.began_ms) {
+            bail!("it began {}", age(manifest.began_ms));
+        }
+        if manifest.identity != fresh.identity {
+            bail!("the cluster was still forming");
+        }
+        let has_new_member = fresh.members.keys().any(|name| !manifest.members.contains_key(name));
+        if manifest.ring != fresh.ring || has_new_member {
+            bail!("the ring has changed");
+        }
+
+        let mut downloads = BTreeMap::new();
+        for (name, member) in manifest.members.iter_mut().filter(|(_, member)| member.copied.is_none()) {
+            match reopen_download(dir, name, sources) {
+                Some(download) => _ = downloads.insert(name.clone(), download),
+                None => member.late = true,
+            }
+        }
+
+        // Release 0.1.3 records neither of these.
+        manifest.unfinished = true;
+        manifest.redundancy = manifest.redundancy.or(fresh.redundancy);
+
+        let late = manifest.names(|member| member.late);
+        if !manifest.tolerates(late.len()) && sources.suffice() {
+            bail!("it has missed {}", late.join(", "));
+        }
+        Ok(Self { dir: dir.to_owned(), manifest, downloads })
+    }
+
+    /// Copies what the folder still lacks of the available members.
+    pub fn copy(
+        &mut self,
+        sources: &mut Sources,
+        finder: &mut Finder,
+        meter: &Meter,
+    ) -> Result<(), Interruption> {
+        // Who is late must be on disk before the others get ahead.
+        self.manifest.write(&self.dir)?;
+        self.start_downloads(sources)?;
+
+        let order = sources.order();
+        let partitions = order.target.partitions();
+        let mut names: Vec<String> = self.downloads.keys().cloned().collect();
+        let mut last_check = Instant::now();
+        for partition in (0..partitions).map(Partition) {
+            meter.set_activity(format!("copying partition {} of {partitions}", partition.0 + 1));
+            order.sort(partition, &mut names);
+            for name in &names {
+                self.copy_partition(name, partition, sources, finder, meter)?;
+            }
+
+            if last_check.elapsed() >= RING_CHECK_INTERVAL {
+                check_unchanged(sources, finder)?;
+                last_check = Instant::now();
+            }
+        }
+
+        self.manifest.ended_ms = Some(now_ms());
+        check_unchanged(sources, finder)
+    }
+
+    /// Verifies the copied members, and closes the backup for good.
+    pub fn finish(&mut self, meter: &Meter) -> Result<()> {
+        for name in self.manifest.missing() {
+            if !self.downloads.contains_key(&name) {
+                backup_folder::remove_member(&self.dir, &name)?;
+            }
+        }
+
+        while let Some((name, download)) = self.downloads.pop_first() {
+            meter.set_activity(format!("verifying {name}"));
+            let folder = member_folder(&self.dir, &name);
+            let verified = download.finish().map_err(|error| anyhow!("{}: {error}", folder.display()))?;
+            if verified.damaged_records > 0 {
+                let damaged = counted(verified.damaged_records as usize, "damaged record");
+                meter.say(&format!("warning: {name} has {damaged}"));
+            }
+
+            let copied = Copied { records: verified.records.unwrap_or(0), bytes: size_of_tree(&folder) };
+            self.manifest.members.entry(name).or_default().copied = Some(copied);
+            if !self.downloads.is_empty() {
+                self.manifest.write(&self.dir)?;
+            }
+        }
+
+        self.manifest.unfinished = false;
+        self.manifest.write(&self.dir)
+    }
+
+    fn start_downloads(&mut self, sources: &Sources) -> Result<(), Interruption> {
+        for name in self.manifest.missing() {
+            if let Some(source) = sources.available.get(&name)
+                && !self.downloads.contains_key(&name)
+            {
+                backup_folder::remove_member(&self.dir, &name)?;
+                let download = Download::start(&member_folder(&self.dir, &name), &source.header)
+                    .map_err(|error| self.interruption(&name, error))?;
+                self.downloads.insert(name, download);
+            }
+        }
+        Ok(())
+    }
+
+    fn copy_partition(
+        &mut self,
+        name: &str,
+        partition: Partition,
+        sources: &mut Sources,
+        finder: &Finder,
+        meter: &Meter,
+    ) -> Result<(), Interruption> {
+        // Only a member that has left has a download but no source.
+        let Some(source) = sources.available.get_mut(name) else { return Ok(()) };
+        let download = self.downloads.get_mut(name).context("the download was not started")?;
+
+        let partitions = sources.cluster.ring.partitions();
+        let (first, _) = Leaf(0).tokens(partition, partitions);
+        let (_, last) = Leaf(u16::MAX).tokens(partition, partitions);
+        let tokens = first.0..=last.0;
+
+        let boot = download.source.clone();
+        let added = download.add(&tokens, |after| {
+            let request = PageRequest { source: boot.clone(), tokens: tokens.clone(), after: after.into() };
+            let page = finder.runtime.block_on(source.page(&request)).map_err(|error| error.to_string())?;
+            meter.add(page.len() as u64);
+            Ok(page)
+        });
+        added.map_err(|error| self.interruption(name, error))
+    }
+
+    fn interruption(&self, name: &str, error: DownloadError) -> Interruption {
+        match error {
+            DownloadError::Source(why) => Interruption::MemberFailed { name: name.to_owned(), why },
+            error => anyhow!("cannot write {}: {error}", member_folder(&self.dir, name).display()).into(),
+        }
+    }
+}
+
+/// Returns the unfinished download of a member, unless it is down or has restarted.
+fn reopen_download(dir: &Path, name: &str, sources: &Sources) -> Option<Download> {
+    let folder = member_folder(dir, name);
+
+    // A member leaves only after it has handed off everything, so there is nothing more to copy from it.
+    if sources.cluster.status(NodeId::from_name(name)) == Some(MemberStatus::Left) {
+        return Download::reopen(&folder);
+    }
+    Download::resume(&folder, &sources.available.get(name)?.header)
+}
+
+/// Checks that records have moved only in the expected direction, and that no absent member has returned.
+///
+/// One response is enough, because a ring change drops no record before every member has saved its ring.
+fn check_unchanged(before: &Sources, finder: &mut Finder) -> Result<(), Interruption> {
+    let now = finder.look().map_err(|_| Interruption::ClusterChanged)?;
+    let has_new_source = now.available.keys().any(|name| !before.available.contains_key(name));
+    if now.target() > before.target() || has_new_source {
+        return Err(Interruption::ClusterChanged);
+    }
+    Ok(())
+}

@@ -1,0 +1,82 @@
+//! Decides which backups to delete. All lists are sorted newest first.
+
+use super::catalog::Backup;
+use crate::common::backup_folder::{State, is_recent};
+
+/// Returns the later usable backups of the same cluster.
+pub fn successors<'a>(backups: &'a [Backup], of: &'a Backup) -> impl Iterator<Item = &'a Backup> {
+    backups.iter().filter(move |other| {
+        let is_same_cluster = other.cluster == of.cluster && other.identity == of.identity;
+        other.usable && other.began_ms > of.began_ms && is_same_cluster
+    })
+}
+
+/// Returns what `backup prune` deletes: everything that is older than `keep` usable backups of its cluster,
+/// and abandoned attempts from which nothing can be read.
+pub fn obsolete(backups: &[Backup], keep: usize) -> Vec<&Backup> {
+    let mut obsolete = Vec::new();
+    for backup in backups {
+        let successors = successors(backups, backup).count();
+        let is_abandoned = is_unreadable(backup) && (successors > 0 || !is_recent(backup.began_ms));
+        if successors >= keep || is_abandoned {
+            obsolete.push(backup);
+        }
+    }
+    obsolete
+}
+
+/// Returns what `backup create --keep` deletes, so that at most `places` of one cluster's `backups` remain.
+/// The least valuable come first.
+///
+/// A backup that is not usable stays only while no usable one needs its place. Otherwise it would take the
+/// room for the next backup, on a volume that has only one to spare.
+pub fn surplus(backups: &[Backup], places: usize) -> Vec<&Backup> {
+    let (mut surplus, mut ranked): (Vec<_>, Vec<_>) =
+        backups.iter().partition(|backup| is_unreadable(backup));
+    ranked.sort_by_key(|backup| !backup.usable);
+    surplus.extend(ranked.into_iter().skip(places).rev());
+    surplus
+}
+
+fn is_unreadable(backup: &Backup) -> bool {
+    backup.state == State::Unfinished && !backup.has_values
+}
+
+#[cfg(test)]
+mod tests {
+    use State::{Damaged, Insufficient, Unfinished, Usable};
+
+    use super::*;
+    use crate::common::duration::now_ms;
+
+    /// Returns one backup for each night, named after its age in days.
+    fn nights(states: &[State]) -> Vec<Backup> {
+        let mut backups = Vec::new();
+        for (age, state) in (0u64..).zip(states) {
+            let mut backup = Backup::on_nodes(&age.to_string(), "shop", now_ms() - age * 86_400_000);
+            backup.state = *state;
+            backup.usable = *state == Usable;
+            backup.has_values = *state != Unfinished;
+            backups.push(backup);
+        }
+        backups
+    }
+
+    fn names<'a>(backups: &[&'a Backup]) -> Vec<&'a str> {
+        backups.iter().map(|backup| backup.name.as_str()).collect()
+    }
+
+    #[test]
+    fn prune_keeps_what_can_be_read_or_resumed() {
+        let backups = nights(&[Unfinished, Unfinished, Usable, Insufficient, Damaged, Usable, Usable]);
+        assert_eq!(names(&obsolete(&backups, 2)), ["1", "6"]);
+    }
+
+    #[test]
+    fn unusable_backups_never_displace_usable_ones() {
+        let backups = nights(&[Insufficient, Unfinished, Damaged, Usable, Usable]);
+        assert_eq!(names(&surplus(&backups, 9)), ["1"]);
+        assert_eq!(names(&surplus(&backups, 3)), ["1", "2"]);
+        assert_eq!(names(&surplus(&backups, 1)), ["1", "2", "0", "4"]);
+    }
+}
