@@ -18,7 +18,8 @@ pub const NODE_DEFAULT: &str = "http://127.0.0.1:8098";
 #[group(id = "access")]
 pub struct Args {
     /// Node to send the command to. Unless the command is about that node, any member will do, and of several
-    /// (repeated or comma-separated) the first that is ready is used.
+    /// (repeated or comma-separated) the first that is ready is used. Commands that query every member try
+    /// these addresses before those that the members announce.
     #[arg(
         long,
         global = true,
@@ -89,13 +90,13 @@ impl Args {
             node.tls.clone_from(&tls);
         }
         if let [only] = &nodes[..] {
-            return Ok(only.clone());
+            return Ok(only.clone().with_given(&nodes));
         }
         let runtime = super::client::runtime()?;
         let chosen = runtime.block_on(choose(&nodes)).clone();
         // Do not wait for a DNS lookup that has timed out.
         runtime.shutdown_background();
-        Ok(chosen)
+        Ok(chosen.with_given(&nodes))
     }
 
     /// Rejects several addresses, for a command that is about the node that receives it.

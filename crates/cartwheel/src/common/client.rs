@@ -1,10 +1,13 @@
 //! An HTTP client for one node. Except in downloads, each request uses a new connection.
 
+mod route;
+
 use std::fmt;
 use std::io::{ErrorKind, Write};
 use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::str::FromStr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
@@ -23,6 +26,8 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
+use self::route::Call;
+pub use self::route::{Introduction, Route, Unidentified};
 use super::lookup;
 use super::output::{print_progress, report_failure};
 
@@ -56,6 +61,10 @@ pub struct Client {
     retries_while_opening: bool,
     /// The nodes to try if this one does not serve a request.
     alternates: Vec<Self>,
+    /// All addresses that the user gave.
+    given: Arc<[Self]>,
+    /// The way to the member that must answer, if not any node at the address will do.
+    route: Option<Arc<Route>>,
 }
 
 /// The error for a request that received no complete response.
@@ -69,6 +78,9 @@ pub struct NoResponse {
 
 impl fmt::Display for NoResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.advice.is_empty() {
+            return f.write_str(&self.why);
+        }
         write!(f, "{}; {}", self.why, self.advice)
     }
 }
@@ -113,7 +125,8 @@ pub async fn choose(nodes: &[Client]) -> &Client {
 
 impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", if self.uses_tls { HTTPS } else { HTTP }, self.authority)
+        let node = self.route.as_deref().and_then(Route::current).unwrap_or(self);
+        write!(f, "{}{}", if node.uses_tls { HTTPS } else { HTTP }, node.authority)
     }
 }
 
@@ -145,6 +158,8 @@ impl FromStr for Client {
             is_discovered: false,
             alternates: Vec::new(),
             retries_while_opening: false,
+            given: Arc::default(),
+            route: None,
         })
     }
 }
@@ -155,13 +170,39 @@ impl Client {
         let other_node: Self = format!("{}{address}", if self.uses_tls { HTTPS } else { HTTP })
             .parse()
             .map_err(anyhow::Error::msg)?;
-        Ok(Self {
-            authority: other_node.authority,
-            is_discovered: true,
+        Ok(Self { is_discovered: true, ..self.at(&other_node) })
+    }
+
+    /// Returns a client for only the address of `node`, with the credentials and timeout of this one.
+    fn at(&self, node: &Self) -> Self {
+        Self {
+            authority: node.authority.clone(),
+            uses_tls: node.uses_tls,
+            is_discovered: node.is_discovered,
             alternates: Vec::new(),
             retries_while_opening: false,
+            route: None,
             ..self.clone()
-        })
+        }
+    }
+
+    /// Returns a client that only accepts responses from the member that `route` leads to.
+    pub fn for_member(&self, route: &Arc<Route>) -> Self {
+        Self { route: Some(Arc::clone(route)), ..self.at(self) }
+    }
+
+    /// Returns a client that remembers `nodes` as the addresses that the user gave.
+    pub fn with_given(self, nodes: &[Self]) -> Self {
+        Self { given: nodes.into(), ..self }
+    }
+
+    /// Returns a client for each address that the user gave.
+    pub fn given(&self) -> impl Iterator<Item = Self> {
+        self.given.iter().map(|node| self.at(node))
+    }
+
+    pub fn has_address_of(&self, other: &Self) -> bool {
+        self.authority == other.authority
     }
 
     /// Returns a client that passes a request on to the other `nodes`, unless that could apply a write twice.
@@ -266,6 +307,10 @@ impl Client {
         headers: &[(&str, &str)],
         body: Bytes,
     ) -> Result<Response<Bytes>, NoResponse> {
+        if let Some(route) = &self.route {
+            return route.send(self, &mut None, &Call { method, path, headers, body }).await;
+        }
+
         let send_to = async |node: &Self| {
             let node = Self { response_timeout: self.response_timeout, ..node.clone() };
             node.send_on(&mut node.open().await?, method.clone(), path, headers, body.clone()).await
@@ -280,7 +325,8 @@ impl Client {
         result
     }
 
-    /// Requests a page of a download over a `kept` connection, which is replaced if the node has closed it.
+    /// Requests a page of a download from a [member](Self::for_member) over a `kept` connection, which is
+    /// replaced if the node has closed it.
     pub async fn download(
         &self,
         kept: &mut Option<Connection>,
@@ -288,19 +334,14 @@ impl Client {
         request: &impl Serialize,
     ) -> Result<Bytes> {
         let headers = [(CONTENT_TYPE.as_str(), "application/json")];
-        loop {
-            let is_reused = kept.is_some();
-            let connection = match kept {
-                Some(connection) => connection,
-                None => kept.insert(self.open().await?),
-            };
-            match self.send_on(connection, Method::POST, path, &headers, to_json(request)).await {
-                Ok(response) if response.status().is_success() => return Ok(response.into_body()),
-                Ok(response) => return Err(self.failure(&response)),
-                Err(_) if is_reused => *kept = None,
-                Err(failure) => return Err(failure.into()),
-            }
+        let call = Call { method: Method::POST, path, headers: &headers, body: to_json(request) };
+        let route = self.route.as_ref().expect("downloads come from a surveyed member");
+
+        let response = route.send(self, kept, &call).await?;
+        if !response.status().is_success() {
+            return Err(self.failure(&response));
         }
+        Ok(response.into_body())
     }
 
     async fn open(&self) -> Result<Connection, NoResponse> {

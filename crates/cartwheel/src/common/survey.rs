@@ -1,12 +1,15 @@
 //! Collection of status reports from all members of a cluster.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use cartwheel_node::{ClusterReport, MemberReport, Report};
+use http::StatusCode;
 use serde::Serialize;
+use tokio::task::JoinSet;
 
-use super::client::Client;
+use super::client::{Client, Introduction, Route, Unidentified};
 
 /// Short, so that a hung member does not hold up the command.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -15,15 +18,22 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Survey {
     pub cluster: ClusterReport,
     pub nodes: Vec<NodeSurvey>,
+    /// The number of given, unannounced addresses at which a node runs that cannot say who it is, as while it
+    /// opens its store.
+    #[serde(skip)]
+    pub unidentified: usize,
 }
 
 #[derive(Serialize)]
 pub struct NodeSurvey {
     pub name: String,
+    /// The address that the member announces. It may have been reached at another.
     pub http: Option<String>,
     /// Why there is no report.
     pub silent: Option<String>,
     pub report: Option<Report>,
+    #[serde(skip)]
+    route: Arc<Route>,
 }
 
 impl NodeSurvey {
@@ -32,55 +42,132 @@ impl NodeSurvey {
         if let Some(why) = &self.silent {
             bail!("{why}");
         }
-        client.other_node(self.http.as_deref().unwrap_or_default())
+        Ok(client.for_member(&self.route))
     }
 }
 
 pub async fn survey(client: &Client) -> Result<Survey> {
     let cluster = client.cluster().await?;
+    let mut client = client.clone();
+    client.response_timeout = STATUS_TIMEOUT;
+    let mut given = GivenAddresses::probe(&client).await;
+
     let present =
         cluster.members.iter().filter(|member| !["left", "removed"].contains(&member.status.as_str()));
-    let mut requests = tokio::task::JoinSet::new();
-    for (index, member) in present.enumerate() {
-        let http = if client.uses_tls { member.https.clone() } else { member.http.clone() };
+    let mut requests = Vec::new();
+    for member in present {
         let name = member.name.clone();
-        let other_node = http.as_deref().and_then(|http| client.other_node(http).ok());
-        let own_cluster = (cluster.cluster.clone(), cluster.identity.clone());
-        requests.spawn(async move {
-            let report = status_of(other_node, &name, own_cluster).await;
+        let http = if client.uses_tls { member.https.clone() } else { member.http.clone() };
+        let announced = http.as_deref().and_then(|http| client.other_node(http).ok());
+        if let Some(announced) = &announced {
+            given.forget_failure_of(announced);
+        }
+
+        let route = Arc::new(Route::new(&name, &cluster, given.addresses_of(&name, announced)));
+        let node = client.for_member(&route);
+        requests.push(async move {
+            let report = status_of(&node, &name).await;
             let silent = report.as_ref().err().map(ToString::to_string);
-            (index, NodeSurvey { name, http, silent, report: report.ok() })
+            NodeSurvey { name, http, silent, report: report.ok(), route }
         });
     }
-    let mut nodes = requests.join_all().await;
-    nodes.sort_by_key(|(index, _)| *index);
-    Ok(Survey { cluster, nodes: nodes.into_iter().map(|(_, node)| node).collect() })
+
+    let mut nodes = join_in_order(requests).await;
+    for node in &mut nodes {
+        given.explain_silence(node);
+    }
+    Ok(Survey { cluster, nodes, unidentified: given.unavailable.len() })
 }
 
-/// Fetches the node's status. Rejects a node from another cluster, which may have the same address and name
-/// as a member.
-async fn status_of(
-    node: Option<Client>,
-    member: &str,
-    (name, identity): (String, Option<String>),
-) -> Result<Report> {
-    let mut node = node.context("it has not announced a usable HTTP address")?;
-    node.response_timeout = STATUS_TIMEOUT;
-    let theirs = node.cluster().await?;
-    if theirs.cluster != name || identity.zip(theirs.identity).is_some_and(|(ours, theirs)| ours != theirs) {
-        bail!("its address points to another cluster, named {}", theirs.cluster);
-    }
+async fn status_of(node: &Client, member: &str) -> Result<Report> {
     let report: Report = node.get("/cartwheel/status").await?;
-    // The address may point to the wrong node. For example, 127.0.0.1 is a different node on every machine.
     ensure!(report.about.node == member, "its address points to {}", report.about.node);
     Ok(report)
+}
+
+/// Where the addresses that the user gave have just led.
+#[derive(Default)]
+struct GivenAddresses {
+    identified: Vec<(Client, Introduction)>,
+    unavailable: Vec<Client>,
+    /// The addresses at which no node said who it is, with the reasons.
+    failed: Vec<(Client, String)>,
+}
+
+impl GivenAddresses {
+    async fn probe(client: &Client) -> Self {
+        let probes = client.given().map(|node| async move { (node.identify().await, node) });
+
+        let mut given = Self::default();
+        for (result, node) in join_in_order(probes).await {
+            match result {
+                Ok((_, found)) => given.identified.push((node, found)),
+                Err(Unidentified::Silent(why)) => given.failed.push((node, why)),
+                Err(Unidentified::Refused { status, why }) => {
+                    if status == StatusCode::SERVICE_UNAVAILABLE {
+                        given.unavailable.push(node.clone());
+                    }
+                    given.failed.push((node, why));
+                }
+            }
+        }
+        given
+    }
+
+    /// Returns the addresses to try for `member`, best first.
+    fn addresses_of(&self, member: &str, announced: Option<Client>) -> Vec<Client> {
+        let mut preferred = Vec::new();
+        let mut last_resort = Vec::new();
+        for (node, found) in &self.identified {
+            let is_announced = announced.as_ref().is_some_and(|announced| announced.has_address_of(node));
+            if found.cluster.node != member || is_announced {
+                continue;
+            }
+
+            // Without an ID, an HTTP proxy could pass a request to another member unnoticed.
+            if found.id.is_some() {
+                preferred.push(node.clone());
+            } else {
+                last_resort.push(node.clone());
+            }
+        }
+        preferred.into_iter().chain(announced).chain(last_resort).collect()
+    }
+
+    /// Forgets that an `announced` address has failed, because the member's own survey will show that.
+    fn forget_failure_of(&mut self, announced: &Client) {
+        self.unavailable.retain(|node| !node.has_address_of(announced));
+        self.failed.retain(|(node, _)| !node.has_address_of(announced));
+    }
+
+    /// Adds the failures of given addresses to the reason why `node` is silent, since one may be its own.
+    fn explain_silence(&self, node: &mut NodeSurvey) {
+        let Some(silent) = &mut node.silent else { return };
+        for (_, why) in &self.failed {
+            *silent += &format!(" (also tried {why})");
+        }
+    }
+}
+
+/// Runs `tasks` concurrently, and returns their results in the same order.
+async fn join_in_order<T: Send + 'static>(
+    tasks: impl IntoIterator<Item = impl Future<Output = T> + Send + 'static>,
+) -> Vec<T> {
+    let mut running = JoinSet::new();
+    for (index, task) in tasks.into_iter().enumerate() {
+        running.spawn(async move { (index, task.await) });
+    }
+
+    let mut results = running.join_all().await;
+    results.sort_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
 }
 
 /// Returns the nodes that may hold data.
 pub async fn members(client: &Client) -> Result<Vec<NodeSurvey>> {
     let mut client = client.clone();
     client.response_timeout = STATUS_TIMEOUT;
-    let Survey { cluster, mut nodes } = survey(&client).await?;
+    let Survey { cluster, mut nodes, .. } = survey(&client).await?;
     nodes.retain(|node| {
         cluster.members.iter().any(|member| member.name == node.name && member.status != "joining")
     });

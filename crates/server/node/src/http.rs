@@ -10,6 +10,7 @@ mod header_names;
 pub(crate) mod health;
 mod listings;
 mod pages;
+mod recipient;
 mod stream;
 mod types;
 mod web_pages;
@@ -135,8 +136,13 @@ async fn serve_requests(
             client.permit.set_state(ConnectionState::Busy);
         }
         async move {
+            let asks_for_id = request.headers().contains_key(recipient::HEADER);
             let (response, state) = client.api.handle_request(request, &client).await;
-            let response = header_names::spell(response.into_http(&client.permit, state));
+            let mut response = response.into_http(&client.permit, state);
+            if asks_for_id {
+                response.headers_mut().insert(recipient::HEADER, recipient::id_of(&client.api.node));
+            }
+            let response = header_names::spell(response);
             Ok::<http::Response<ResponseBody>, Infallible>(response)
         }
     });
@@ -229,6 +235,7 @@ impl ClientApi {
     ) -> Result<ApiResponse, RequestFailure> {
         let origin = &client.origin;
         web_pages::check(head, &origin.proof, &self.web_origins)?;
+        recipient::check(&head.headers, &self.node)?;
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/data/") {
             return Ok(client.handle_data_request(head, path, body, principal).await?.into());
         }

@@ -46,16 +46,26 @@ pub async fn run(
     json: bool,
 ) -> Result<ExitCode> {
     let mut last = Vec::new();
+    let mut first_node = None;
     let mut all_ran_at = Instant::now();
     let (name, member, check, waits_for) = loop {
         let survey = survey(&client.patient()).await?;
+        let first_node = first_node.get_or_insert_with(|| survey.cluster.node.clone());
+        ensure!(
+            name.is_some() || *first_node == survey.cluster.node,
+            "{client} leads to both {first_node} and {}; name the member to stop",
+            survey.cluster.node
+        );
+
         let member = stopping_member(&survey, name.as_deref())?;
         let check = stop_check(&survey);
         let mut now: Vec<String> = check.obstacles(&member).iter().map(ToString::to_string).collect();
         now.extend(health_obstacles(&survey, &check, &member));
         let is_other = |node: &&NodeSurvey| node.name != member && check.members.contains_key(&node.name);
         let gives_up = match give_up_after {
-            Some(seconds) if is_any_down(client, survey.nodes.iter().filter(is_other)).await => {
+            Some(seconds)
+                if count_silent(client, survey.nodes.iter().filter(is_other)).await > survey.unidentified =>
+            {
                 all_ran_at.elapsed().as_secs() >= seconds
             }
             _ => {
@@ -96,7 +106,7 @@ fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Resul
     Ok(member_name(name, is_known))
 }
 
-fn stop_check(Survey { cluster, nodes }: &Survey) -> StopCheck {
+fn stop_check(Survey { cluster, nodes, .. }: &Survey) -> StopCheck {
     let mut check = StopCheck::default();
     check.is_ring_changing = cluster.ring.phase != "settled";
     check.homes_min = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
@@ -141,14 +151,15 @@ fn health_obstacles(survey: &Survey, check: &StopCheck, stopping: &str) -> Vec<S
     obstacles
 }
 
-/// Returns whether any of `nodes` is down. A node that is opening its store has no report either, but it
-/// responds and is worth waiting for.
-async fn is_any_down(client: &Client, nodes: impl Iterator<Item = &NodeSurvey>) -> bool {
+/// Counts the `nodes` that do not respond at their announced address. A node that is opening its store has no
+/// report either, but it responds and is worth waiting for.
+async fn count_silent(client: &Client, nodes: impl Iterator<Item = &NodeSurvey>) -> usize {
+    let mut count = 0;
     for node in nodes.filter(|node| node.report.is_none()) {
-        let Ok(other) = client.other_node(node.http.as_deref().unwrap_or_default()) else { return true };
-        if other.send_empty(Method::GET, "/health").await.is_err() {
-            return true;
+        match client.other_node(node.http.as_deref().unwrap_or_default()) {
+            Ok(other) if other.send_empty(Method::GET, "/health").await.is_ok() => {}
+            _ => count += 1,
         }
     }
-    false
+    count
 }

@@ -84,6 +84,7 @@ async fn run(
     let before = disk.with_context(|| {
         format!("{} reports no disk status: its disk is hung or its release is too old", about.node)
     })?;
+    let node = about.node;
     let mut opening = (about.store, about.boot);
     let mut heard_at = Instant::now();
     let mut is_silence_reported = false;
@@ -105,6 +106,13 @@ async fn run(
                 continue;
             }
         };
+        if about.node != node {
+            bail!(
+                "{client} leads to both {node} and {}; give one node's own address with --node",
+                about.node
+            );
+        }
+
         heard_at = Instant::now();
         bar.set_message(format!("store size: {}", HumanBytes(disk.store_bytes)));
         bar.set_length(disk.scrub_bytes);
