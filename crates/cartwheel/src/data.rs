@@ -56,8 +56,8 @@ pub enum Command {
     /// An export is merged with the existing data. Plain data (CSV or JSON Lines, with the columns `key` and
     /// `value`) replaces the values of its keys. Repeating an import makes no siblings.
     ///
-    /// Exit status: 0 if the whole file was imported, 1 on a cluster error or if a key failed, 2 if the file
-    /// contains an invalid line.
+    /// Exit status: 0 if the whole file was imported, 1 on a cluster error, if a key failed or if the file is
+    /// too recent for a rollback, 2 if the file contains an invalid line.
     Import(Connected<import::Args>),
 }
 

@@ -11,12 +11,13 @@ use indicatif::{HumanBytes, ProgressBar};
 use serde::Serialize;
 
 use super::doubts;
-use super::export_file::{Writer, is_standard_stream};
+use super::export_file::{CopyTimes, Times, Writer, is_standard_stream, last_written_us};
 use super::from_backup::MergedBackup;
 use super::names::{NameArgs, Reading, bucket_name, name};
 use super::pages::{self, Pages, Scope};
 use super::plain::Format;
 use crate::common::client::Client;
+use crate::common::duration::{date, now_ms};
 use crate::common::output::{counted, print_line, print_progress, spinner, to_json};
 use crate::common::signals::stop_signal;
 
@@ -56,6 +57,8 @@ struct Exported {
     bytes: u64,
     /// The reasons why keys may be missing.
     warnings: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup: Option<CopyTimes>,
 }
 
 /// `client` is `None` if the keys come from a backup.
@@ -75,11 +78,16 @@ pub async fn run(client: Option<&Client>, file: Writer, args: &Args, json: bool)
     let Exported { keys, buckets, types, bytes, .. } = exported;
     let keys = counted(keys as usize, "key");
     let buckets = counted(buckets, "bucket");
-    let text = format!(
+    let mut text = format!(
         "exported {keys} from {buckets}, and {}: {}",
         counted(types, "bucket type"),
         HumanBytes(bytes)
     );
+    if let Some(CopyTimes { began_ms, ended_ms }) = exported.backup {
+        let ended = ended_ms.map_or_else(|| "an unrecorded time".to_owned(), date);
+        text += &format!("\nthe backup was copied from {} to {ended}", date(began_ms));
+    }
+
     let text = if json { to_json(&exported) } else { text };
     let is_output_taken = is_standard_stream(&args.file) || args.file.as_os_str() == "/dev/stdout";
     if is_output_taken {
@@ -96,6 +104,8 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
         bar: spinner("{human_pos} keys exported{msg}"),
         buckets: HashSet::new(),
         props: Vec::new(),
+        backup: None,
+        times: Times::default(),
     };
     let names = NameArgs { bucket_type: args.bucket_type.clone(), reading: args.names };
     let (scope, warnings) = match client {
@@ -116,7 +126,8 @@ async fn export(client: Option<&Client>, args: &Args, file: Writer) -> Result<Ex
         bail!("the backup has no keys in {}", bucket.in_words());
     }
     let types = if export.file.format == Format::Export { types } else { 0 };
-    Ok(Exported { keys, buckets: export.buckets.len(), types, bytes: export.file.finish(keys)?, warnings })
+    let bytes = export.file.finish(keys, &export.times)?;
+    Ok(Exported { keys, buckets: export.buckets.len(), types, bytes, warnings, backup: export.backup })
 }
 
 struct Export {
@@ -125,6 +136,8 @@ struct Export {
     bar: ProgressBar,
     buckets: HashSet<[UserBytes; 2]>,
     props: Vec<PropsLine>,
+    backup: Option<CopyTimes>,
+    times: Times,
 }
 
 impl Export {
@@ -150,6 +163,7 @@ impl Export {
                 self.bar.set_message(format!(", {}, at {name}", HumanBytes(self.file.bytes)));
             }
         }
+        self.times.copied_until_ms = Some(now_ms());
         Ok((scope, warnings))
     }
 
@@ -171,11 +185,20 @@ impl Export {
         {
             bail!("the backup has no bucket type {name}");
         }
+
+        self.backup = backup.copied();
+        self.times.copied_until_ms = self.backup.map(|copied| copied.ended_ms.unwrap_or(copied.began_ms));
         self.begin(&backup.cluster_name, &scope, props)?;
+
         let mut percent = 0;
         while let Some((key, state)) = backup.next()? {
-            if state.is_found() && scope.contains(key.bucket_type(), Some(key.bucket())) {
-                self.add(KeyLine::encode(&key, state)?)?;
+            if scope.contains(key.bucket_type(), Some(key.bucket())) {
+                if state.is_found() {
+                    self.add(KeyLine::encode(&key, state)?)?;
+                } else {
+                    self.times.last_deleted_us =
+                        self.times.last_deleted_us.max(Some(last_written_us(&state)));
+                }
             }
             if key.token().0 / (u64::MAX / 100) > percent {
                 percent += 1;
@@ -191,7 +214,7 @@ impl Export {
         self.props = props;
         self.props
             .retain(|line| scope.contains(&line.bucket_type.0, line.bucket.as_ref().map(|name| &name.0[..])));
-        self.file.begin(cluster, scope, &self.props)
+        self.file.begin(cluster, scope, self.backup, &self.props)
     }
 
     fn add(&mut self, line: KeyLine) -> Result<()> {

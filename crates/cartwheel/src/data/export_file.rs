@@ -7,14 +7,16 @@ use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, anyhow, bail, ensure};
+use cartwheel_core::version::Siblings;
 use cartwheel_node::data::{KeyLine, PropsLine};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::TempPath;
 
 use super::input::{Input, json_error};
 use super::pages::Scope;
 use super::plain::{self, Format};
+use crate::common::duration::moment_us;
 use crate::common::files::{
     Readers, cannot_write, check_format, directory, is_replaceable, open_in_place, resolve_links,
     temporary_for,
@@ -24,6 +26,28 @@ const FORMAT: u64 = 1;
 
 pub fn is_standard_stream(path: &Path) -> bool {
     path.as_os_str() == "-"
+}
+
+/// When a backup was copied, in milliseconds since the Unix epoch.
+#[derive(Clone, Copy, Serialize)]
+pub struct CopyTimes {
+    pub began_ms: u64,
+    /// Not recorded by earlier releases.
+    pub ended_ms: Option<u64>,
+}
+
+/// How recent the contents of an export are, as its trailer states.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Times {
+    /// The latest time at which keys are known to have been read from the cluster.
+    pub copied_until_ms: Option<u64>,
+    /// The latest delete of a key that the file lacks. Only known for backups, since listings skip tombstones.
+    pub last_deleted_us: Option<u64>,
+}
+
+/// Returns the time of the latest version in `state`, or 0 if it has none.
+pub fn last_written_us(state: &Siblings) -> u64 {
+    state.versions().iter().map(|version| version.written_at.0).max().unwrap_or(0)
 }
 
 pub struct Writer {
@@ -62,14 +86,24 @@ impl Writer {
         self.temporary.is_some()
     }
 
-    pub fn begin(&mut self, cluster: &str, scope: &Scope, props: &[PropsLine]) -> Result<()> {
+    pub fn begin(
+        &mut self,
+        cluster: &str,
+        scope: &Scope,
+        backup: Option<CopyTimes>,
+        props: &[PropsLine],
+    ) -> Result<()> {
         if self.format == Format::Csv {
             return self.write_bytes(&cartwheel_tables::csv_file::line(plain::COLUMNS.map(String::from)));
         }
         let began = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
-        self.write(
-            &json!({ "cartwheel_export": FORMAT, "cluster": cluster, "began": began, "scope": scope }),
-        )?;
+        let mut header =
+            json!({ "cartwheel_export": FORMAT, "cluster": cluster, "began": began, "scope": scope });
+        if let Some(backup) = backup {
+            header["backup"] = json!(backup);
+        }
+
+        self.write(&header)?;
         props.iter().try_for_each(|line| self.write(line))
     }
 
@@ -96,8 +130,8 @@ impl Writer {
     }
 
     /// Writes the trailer, makes the file durable, and returns its size.
-    pub fn finish(mut self, keys: u64) -> Result<u64> {
-        self.write(&json!({ "exported_keys": keys }))?;
+    pub fn finish(mut self, keys: u64, times: &Times) -> Result<u64> {
+        self.write(&json!({ "exported_keys": keys, "times": times }))?;
         let saved = self.out.flush().and_then(|()| {
             let Some(temporary) = self.temporary else { return Ok(()) };
             self.out.get_ref().sync_all()?;
@@ -116,8 +150,12 @@ pub enum Line {
 
 pub struct Reader {
     pub input: Input,
-    /// Not stated by earlier releases.
-    pub scope: Option<Scope>,
+    /// The scopes of the exports so far. Earlier releases state none.
+    pub scopes: Vec<Scope>,
+    /// The latest times of the exports that have been read to their end.
+    pub times: Times,
+    /// When the current export began.
+    began_ms: Option<u64>,
     /// The number of keys since the header, or `None` if a header must come next. Exports can be
     /// concatenated.
     keys: Option<u64>,
@@ -125,7 +163,7 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(input: Input) -> Self {
-        Self { input, scope: None, keys: None }
+        Self { input, scopes: Vec::new(), times: Times::default(), began_ms: None, keys: None }
     }
 
     /// Returns `None` at the end of a complete file.
@@ -144,7 +182,10 @@ impl Reader {
     /// Parses one line. Returns `None` for the header and the trailer.
     fn parse(&mut self, text: &[u8]) -> Result<Option<Line>> {
         let Some(keys) = self.keys else {
-            self.scope = parse_header(text)?;
+            let header = parse_header(text)?;
+            self.scopes.extend(Scope::deserialize(&header["scope"]).ok());
+            self.began_ms =
+                header["began"].as_str().and_then(|text| moment_us(text).ok()).map(|us| us / 1_000);
             self.keys = Some(0);
             return Ok(None);
         };
@@ -157,6 +198,7 @@ impl Reader {
                 *exported == keys,
                 "`exported_keys` is {exported}, but there were {keys}; correct it if you have edited the file"
             );
+            self.add_times(&value);
             return Ok(None);
         } else if value.get("props").is_some() {
             serde_json::from_value(value).map(Line::Props)
@@ -168,12 +210,20 @@ impl Reader {
         };
         Ok(Some(line?))
     }
+
+    fn add_times(&mut self, trailer: &Value) {
+        // Earlier releases only state when the export began.
+        let times = Times::deserialize(&trailer["times"])
+            .unwrap_or(Times { copied_until_ms: self.began_ms, last_deleted_us: None });
+        self.times.copied_until_ms = self.times.copied_until_ms.max(times.copied_until_ms);
+        self.times.last_deleted_us = self.times.last_deleted_us.max(times.last_deleted_us);
+    }
 }
 
-fn parse_header(text: &[u8]) -> Result<Option<Scope>> {
+fn parse_header(text: &[u8]) -> Result<Value> {
     let header: Value = serde_json::from_slice(text).unwrap_or_default();
     match &header["cartwheel_export"] {
-        format if *format == FORMAT => Ok(serde_json::from_value(header["scope"].clone()).ok()),
+        format if *format == FORMAT => Ok(header),
         Value::Number(format) => {
             Err(anyhow!("the export has format {format}, but this release reads format {FORMAT}"))
         }

@@ -2,7 +2,9 @@
 //! It stops at the first invalid line, after importing all earlier lines.
 
 mod props;
+mod rollback;
 mod summary;
+mod window;
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::{BuildHasher, RandomState};
@@ -19,15 +21,16 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use self::summary::{ListedKey, Replacing, Summary};
+use self::window::Period;
 use super::export_file::{self, Line};
 use super::input::Input;
 use super::names::{Bucket, NameArgs, bucket_name, name};
-use super::pages::{self, Pages};
 use super::plain::{self, Columns, Format};
 use crate::common::client::Client;
 use crate::common::duration::{date, moment_us};
 use crate::common::output::{
-    BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, spinner, to_json, warn,
+    BAD_INPUT, counted, print_line, print_progress, progress_bar, report_bad_input, report_failure, spinner,
+    to_json, warn,
 };
 
 /// A batch is sent as soon as it reaches this size.
@@ -51,6 +54,9 @@ pub struct Args {
     #[arg(long)]
     dry_run: bool,
     /// Give the file's values to the keys that were last written or deleted from --since to --until.
+    ///
+    /// These keys also lose their good changes since the file was made, so take a backup first. The file must
+    /// be from before --since: keys whose values in it were written in the window fail.
     #[arg(long, requires_all = ["since", "until"], help_heading = "Rollback")]
     rollback: bool,
     /// Start of the window: a time such as 2026-11-28T14:00:00Z or 2026-11-28T15:00:00+01:00, or an age such as 2h.
@@ -66,6 +72,12 @@ pub struct Args {
     names: NameArgs,
     #[command(flatten)]
     columns: Columns,
+}
+
+impl Args {
+    fn window(&self) -> Option<Window> {
+        Some(Window { since_us: self.since?, until_us: self.until? })
+    }
 }
 
 enum Stop {
@@ -141,13 +153,15 @@ struct Import<'a> {
     /// The hashes of the keys in the batch. A rollback keeps those of the whole file, and its `buckets`.
     seen: HashSet<u64>,
     buckets: BTreeSet<Bucket>,
+    /// The number of keys whose values in the file were written in the window of a rollback.
+    bad_values: usize,
     summary: &'a mut Summary,
 }
 
 pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Result<ExitCode> {
     let mut summary = Summary::default();
     let (status, error) = match import(client, args, input, json, &mut summary).await {
-        Ok(()) => (u8::from(summary.replacing.as_ref().is_some_and(|replacing| replacing.failed > 0)), None),
+        Ok(()) => (u8::from(summary.replacing.as_ref().is_some_and(Replacing::has_failed)), None),
         Err(Stop::BadInput(why)) => (BAD_INPUT, Some(why.to_string())),
         Err(Stop::Failed(why)) => (1, Some(why.to_string())),
     };
@@ -157,6 +171,9 @@ pub async fn run(client: &Client, args: &Args, input: Input, json: bool) -> Resu
         print_line(&to_json(&summary));
     } else if summary.error.is_none() || summary.keys() + summary.props_set > 0 {
         print_line(&summary.text());
+    }
+    if let Some(Replacing { too_recent: Some(why), .. }) = &summary.replacing {
+        report_failure(why);
     }
     if let Some(why) = &summary.error {
         let advice = if summary.keys() > 0 { "; it is safe to repeat the whole import" } else { "" };
@@ -199,11 +216,13 @@ async fn import(
         hasher: RandomState::new(),
         seen: HashSet::new(),
         buckets: BTreeSet::new(),
+        bad_values: 0,
         summary,
     };
     import.send_file().await?;
-    if args.rollback {
-        import.list_keys_not_in_file().await?;
+    if let Some(window) = args.window() {
+        import.check_age_of_file(window);
+        import.list_keys_not_in_file(window).await?;
     }
     Ok(())
 }
@@ -229,8 +248,12 @@ impl Import<'_> {
         }
     }
 
+    fn hash_of(&self, line: &KeyLine) -> u64 {
+        self.hasher.hash_one([&line.bucket_type, &line.bucket, &line.key])
+    }
+
     async fn add(&mut self, line: KeyLine) -> Result<(), Stop> {
-        let hash = self.hasher.hash_one([&line.bucket_type, &line.bucket, &line.key]);
+        let hash = self.hash_of(&line);
         // Two writes to one key in the same batch would be concurrent.
         if self.seen.contains(&hash) {
             self.send_batch().await?;
@@ -239,6 +262,16 @@ impl Import<'_> {
         if self.args.rollback {
             self.buckets.insert(Bucket { bucket_type: line.bucket_type.clone(), name: line.bucket.clone() });
         }
+
+        match self.period_in_file(&line) {
+            Ok(Some(period)) if period.touches_window() => return Ok(self.reject_bad_value(&line)?),
+            Ok(_) => {}
+            Err(why) => {
+                self.send_batch().await?;
+                return Err(Stop::BadInput(self.file.input().error(why)));
+            }
+        }
+
         self.batch_bytes += line.versions.len() + line.key.0.len();
         self.batch.push((self.file.input().line, line));
         if self.batch_bytes >= BATCH_BYTES_MAX || self.batch.len() == KEYS_PER_REQUEST_MAX {
@@ -250,14 +283,14 @@ impl Import<'_> {
     async fn send_batch(&mut self) -> Result<(), Stop> {
         let (numbers, lines): (Vec<u64>, Vec<KeyLine>) = self.batch.drain(..).unzip();
         let Some(&first) = numbers.first() else { return Ok(()) };
-        let Args { undelete, dry_run, since, until, .. } = *self.args;
+        let Args { undelete, dry_run, .. } = *self.args;
         let counted_before = self.summary.keys();
         let accepted = if self.summary.replacing.is_none() {
             let outcomes: Vec<ImportOutcome> =
                 self.post("import?expired=true", &ImportRequest { lines, undelete }, first).await?;
             outcomes.into_iter().try_for_each(|outcome| self.summary.add_merged(outcome))
         } else {
-            let window = since.zip(until).map(|(since_us, until_us)| Window { since_us, until_us });
+            let window = self.args.window();
             let plain = matches!(self.file, File::Plain(_));
             let request = ReplaceRequest {
                 lines,
@@ -270,7 +303,7 @@ impl Import<'_> {
             let outcomes = self.post("replace", &request, first).await?;
             request
                 .lines
-                .into_iter()
+                .iter()
                 .zip(outcomes)
                 .try_for_each(|(line, outcome)| self.count_replaced(line, outcome))
         };
@@ -297,44 +330,15 @@ impl Import<'_> {
         outcomes.map_err(|why| anyhow!("{why}; stopped at line {line}"))
     }
 
-    fn count_replaced(&mut self, line: KeyLine, outcome: ReplaceOutcome) -> Result<()> {
-        if let Some(name) = self.summary.add_replaced(&outcome)? {
-            let reason = if let ReplaceOutcome::Failed(why) = outcome { Some(why) } else { None };
-            self.list(ListedKey {
-                bucket_type: line.bucket_type,
-                bucket: line.bucket,
-                key: line.key,
-                outcome: name,
-                reason,
-            });
+    fn count_replaced(&mut self, line: &KeyLine, mut outcome: ReplaceOutcome) -> Result<()> {
+        // Such a value may derive from a bad one, even though the file has it too.
+        if outcome == ReplaceOutcome::Unchanged && self.period_in_file(line)? == Some(Period::Later) {
+            outcome = ReplaceOutcome::Later;
         }
-        Ok(())
-    }
 
-    async fn list_keys_not_in_file(&mut self) -> Result<()> {
-        self.bar.set_message("looking for keys that the file lacks");
-        if let File::Export(reader) = &self.file
-            && let Some(scope) = &reader.scope
-        {
-            self.buckets.extend(pages::buckets(self.client, scope).await?);
-        }
-        for bucket in std::mem::take(&mut self.buckets) {
-            let mut pages = Pages::new(self.client, "keys", bucket.request());
-            while let Some(keys) = pages.next::<Vec<UserBytes>>().await? {
-                for key in keys {
-                    if !self.seen.contains(&self.hasher.hash_one([&bucket.bucket_type, &bucket.name, &key])) {
-                        self.summary.replacing.get_or_insert_default().not_in_file += 1;
-                        let Bucket { bucket_type, name } = bucket.clone();
-                        self.list(ListedKey {
-                            bucket_type,
-                            bucket: name,
-                            key,
-                            outcome: "not_in_file",
-                            reason: None,
-                        });
-                    }
-                }
-            }
+        if let Some(name) = self.summary.add_replaced(line, &outcome)? {
+            let reason = if let ReplaceOutcome::Failed(why) = outcome { Some(why) } else { None };
+            self.list(ListedKey { reason, ..ListedKey::new(line, name) });
         }
         Ok(())
     }
@@ -343,7 +347,7 @@ impl Import<'_> {
         if self.json {
             return self.summary.replacing.get_or_insert_default().keys.push(listed);
         }
-        let ListedKey { bucket_type, bucket, key, outcome, reason } = listed;
+        let ListedKey { bucket_type, bucket, key, outcome, reason, .. } = listed;
         let reason = reason.map(|why| format!(": {why}")).unwrap_or_default();
         self.bar.suspend(|| {
             print_line(&format!("{outcome:<11}  {} {key}{reason}", bucket_name(&bucket_type, &bucket)));

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::SystemTime;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::data_commands::{JSON, create_type, run, run_json, set_props};
@@ -32,12 +32,16 @@ fn write(cluster: &Cluster, keys: Range<usize>, value: Option<&str>) {
     });
 }
 
-fn export_from_new_backup(cluster: &Cluster) -> String {
-    let backup = path_in(cluster, "monday");
-    let file = path_in(cluster, "good.jsonl");
+fn export_from_new_backup(cluster: &Cluster, name: &str) -> String {
+    let backup = path_in(cluster, name);
+    let file = format!("{backup}.jsonl");
     run(&cluster.nodes[0], &["backup", "create", &backup], 0);
     run(&cluster.nodes[0], &["export", &file, "--from-backup", &backup], 0);
     file
+}
+
+fn roll_back(cluster: &Cluster, file: &str, [since, until]: [&str; 2], status: i32) -> Value {
+    run_json(&cluster.nodes[0], &["import", file, "--rollback", "--since", since, "--until", until], status)
 }
 
 #[test]
@@ -47,7 +51,7 @@ fn a_bad_deploy_is_undone_and_good_writes_stay() {
     set_props(node, "one", &json!({ "allow_mult": false }));
     set_props(node, "lww", &json!({ "allow_mult": false, "last_write_wins": true }));
     write(&cluster, 0..720, Some("old"));
-    let file = export_from_new_backup(&cluster);
+    let file = export_from_new_backup(&cluster, "monday");
     write(&cluster, 700..705, Some("good"));
     write(&cluster, 705..710, None);
     let since = now();
@@ -100,12 +104,15 @@ fn data_types_are_rolled_back_unless_they_can_only_grow() {
         change(kind, "deleted", "good");
     }
     let good = contents(node);
-    let file = export_from_new_backup(&cluster);
+    let file = export_from_new_backup(&cluster, "monday");
     let since = now();
     for kind in TYPES {
         change(kind, "changed", "bad");
         run(node, &["delete", "-t", kind, "b", "deleted"], 0);
     }
+    let during = export_from_new_backup(&cluster, "during");
+    assert_eq!(roll_back(&cluster, &during, [&since, "now"], 1)["failed"], TYPES.len());
+
     for expected in [[3, 5, 2], [0, 0, 2]] {
         let counts = run_json(node, &["import", &file, "--rollback", "--since", &since, "--until", "now"], 1);
         assert_eq!(["replaced", "undeleted", "failed"].map(|name| &counts[name]), expected, "{counts}");
@@ -114,4 +121,89 @@ fn data_types_are_rolled_back_unless_they_can_only_grow() {
     assert_eq!(wrong.len(), good.len());
     wrong.retain(|line| !good.contains(line));
     assert!(wrong.len() == 2 && wrong[0].contains("gset") && wrong[1].contains("hll"), "{wrong:?}");
+}
+
+#[test]
+fn values_from_the_window_fail_and_are_not_written() {
+    let cluster = Cluster::of_three();
+    let node = &cluster.nodes[0];
+    set_props(node, "one", &json!({ "allow_mult": false }));
+    set_props(node, "lww", &json!({ "allow_mult": false, "last_write_wins": true }));
+    write(&cluster, 0..10, Some("old"));
+    let good = contents(node);
+    let before = export_from_new_backup(&cluster, "before");
+
+    let since = now();
+    write(&cluster, 0..6, Some("bad"));
+    run(node, &["put", "siblings", "9", "bad", "--blind", "-w", "all"], 0);
+    let during = export_from_new_backup(&cluster, "during");
+    write(&cluster, 3..9, Some("worse"));
+    let until = now();
+
+    let (_, error) =
+        run(node, &["import", &during, "--rollback", "--since", &since, "--until", &until, "--dry-run"], 1);
+    assert!(error.contains("has 7 keys written in the window"), "{error}");
+    let counts = roll_back(&cluster, &during, [&since, &until], 1);
+    assert_eq!([&counts["failed"], &counts["replaced"]], [7, 3]);
+    assert_eq!(get(node.http, &path(3)).unwrap().body, "worse");
+
+    // The error advises an earlier backup.
+    assert_eq!(roll_back(&cluster, &before, [&since, &until], 0)["warnings"], json!([]));
+    assert_eq!(contents(node), good);
+}
+
+#[test]
+fn a_file_that_lacks_keys_deleted_in_the_window_is_too_recent() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    run(node, &["put", "carts", "alice", "milk"], 0);
+    run(node, &["put", "orders", "1", "tea"], 0);
+    let since = now();
+    run(node, &["delete", "carts", "alice"], 0);
+    let until = now();
+    run(node, &["put", "orders", "1", "coffee"], 0);
+
+    let file = export_from_new_backup(&cluster, "after");
+    let counts = roll_back(&cluster, &file, [&since, &until], 1);
+    assert!(counts["too_recent"].as_str().unwrap().contains("lacks keys that were deleted"), "{counts}");
+    assert_eq!([&counts["later"], &counts["unchanged"]], [1, 0]);
+
+    // None of these files knows of the delete.
+    let backup = path_in(&cluster, "after");
+    for options in [&["--from-backup", &backup, "--bucket", "orders"][..], &[], &["--format", "jsonl"]] {
+        let exported = run_json(node, &[&["export", &file], options].concat(), 0);
+        assert_eq!(exported["backup"]["began_ms"].is_u64(), options.contains(&"--from-backup"));
+        let counts = roll_back(&cluster, &file, [&since, &until], 0);
+        assert!(counts["warnings"][0].as_str().unwrap().contains("--since"), "{counts}");
+    }
+}
+
+#[test]
+fn keys_that_the_file_lacks_are_dated_and_counted_by_bucket() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let add = |bucket, key| run(&cluster.nodes[0], &["put", bucket, key, &now(), "--blind"], 0);
+    add("carts", "alice");
+    let file = export_from_new_backup(&cluster, "monday");
+    add("orders", "earlier");
+    add("orders", "partly_in_window");
+    let since = now();
+    add("carts", "alice");
+    add("orders", "in_window");
+    add("orders", "partly_in_window");
+    let until = now();
+    add("orders", "later");
+
+    let counts = roll_back(&cluster, &file, [&since, &until], 0);
+    let keys = counts["keys"].as_array().unwrap();
+    assert_eq!(keys.len(), 4);
+    for key in keys {
+        assert_eq!(key["outcome"], "not_in_file");
+        assert_eq!(key["written"], key["key"]);
+    }
+    assert_eq!(counts["not_in_file_in_window"], 2);
+
+    let buckets = counts["buckets"].as_array().unwrap().iter();
+    let rows: Value =
+        buckets.map(|row| json!([row["bucket"], row["replaced"], row["not_in_file"]])).collect();
+    assert_eq!(rows, json!([["carts", 1, 0], ["orders", 0, 4]]));
 }

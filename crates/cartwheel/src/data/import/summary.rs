@@ -1,10 +1,19 @@
 //! What an import has done.
 
-use anyhow::{Result, bail};
-use cartwheel_node::data::{ImportOutcome, ReplaceOutcome, UserBytes};
-use serde::Serialize;
+use std::collections::BTreeMap;
 
+use anyhow::{Result, bail};
+use cartwheel_node::data::{ImportOutcome, KeyLine, ReplaceOutcome, UserBytes};
+use serde::{Serialize, Serializer};
+
+use super::window::Period;
 use crate::common::output::counted;
+use crate::common::table::Table;
+use crate::data::names::{Bucket, bucket_name};
+
+/// The counts that a rollback has for each bucket.
+const ROLLBACK_COUNTS: [&str; 9] =
+    ["replaced", "undeleted", "unchanged", "earlier", "later", "deleted", "expired", "failed", "not_in_file"];
 
 /// Each key of the file is counted once.
 #[derive(Default, Serialize)]
@@ -35,8 +44,61 @@ pub struct Replacing {
     pub failed: usize,
     /// The keys that only the cluster has.
     pub not_in_file: usize,
+    /// Those of them that have a version from the window.
+    pub not_in_file_in_window: usize,
+    /// Why the file cannot undo all writes of the window.
+    pub too_recent: Option<String>,
+    /// Empty unless this is a rollback.
+    #[serde(serialize_with = "serialize_values")]
+    pub buckets: BTreeMap<Bucket, BucketCounts>,
     /// Empty unless the output is JSON.
     pub keys: Vec<ListedKey>,
+}
+
+#[derive(Serialize)]
+pub struct BucketCounts {
+    #[serde(rename = "type")]
+    bucket_type: UserBytes,
+    bucket: UserBytes,
+    #[serde(flatten)]
+    counts: BTreeMap<&'static str, usize>,
+}
+
+fn serialize_values<S: Serializer>(
+    buckets: &BTreeMap<Bucket, BucketCounts>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(buckets.values())
+}
+
+impl Replacing {
+    pub fn has_failed(&self) -> bool {
+        self.failed > 0 || self.too_recent.is_some()
+    }
+
+    fn count_in_bucket(&mut self, line: &KeyLine, name: &'static str) {
+        let bucket = Bucket { bucket_type: line.bucket_type.clone(), name: line.bucket.clone() };
+        let entry = self.buckets.entry(bucket).or_insert_with(|| BucketCounts {
+            bucket_type: line.bucket_type.clone(),
+            bucket: line.bucket.clone(),
+            counts: ROLLBACK_COUNTS.map(|name| (name, 0)).into(),
+        });
+        *entry.counts.entry(name).or_default() += 1;
+    }
+
+    /// Returns the counts of each bucket, without the columns that are zero throughout.
+    fn bucket_table(&self) -> Table {
+        let mut columns = ROLLBACK_COUNTS.to_vec();
+        columns.retain(|name| self.buckets.values().any(|bucket| bucket.counts[name] > 0));
+
+        let mut table = Table::new(["bucket"].iter().chain(&columns).copied());
+        for BucketCounts { bucket_type, bucket, counts } in self.buckets.values() {
+            let mut row = vec![bucket_name(bucket_type, bucket)];
+            row.extend(columns.iter().map(|name| counts[name].to_string()));
+            table.push(row);
+        }
+        table
+    }
 }
 
 /// A key that the output names.
@@ -49,6 +111,26 @@ pub struct ListedKey {
     /// The name of the count that includes this key.
     pub outcome: &'static str,
     pub reason: Option<String>,
+    /// When the versions of a key that is not in the file were written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub written: Option<Period>,
+    /// The time of the latest of those versions.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub written_at: Option<String>,
+}
+
+impl ListedKey {
+    pub fn new(line: &KeyLine, outcome: &'static str) -> Self {
+        Self {
+            bucket_type: line.bucket_type.clone(),
+            bucket: line.bucket.clone(),
+            key: line.key.clone(),
+            outcome,
+            reason: None,
+            written: None,
+            written_at: None,
+        }
+    }
 }
 
 impl Summary {
@@ -67,24 +149,35 @@ impl Summary {
     }
 
     /// Fails if the line was refused. Returns the name of the count if the key should be listed.
-    pub fn add_replaced(&mut self, outcome: &ReplaceOutcome) -> Result<Option<&'static str>> {
+    pub fn add_replaced(&mut self, line: &KeyLine, outcome: &ReplaceOutcome) -> Result<Option<&'static str>> {
         let more = self.replacing.get_or_insert_default();
-        let (count, name) = match outcome {
-            ReplaceOutcome::Created if more.rollback => {
-                (&mut self.undeleted, more.dry_run.then_some("undeleted"))
-            }
-            ReplaceOutcome::Created => (&mut self.imported, None),
-            ReplaceOutcome::Replaced => (&mut more.replaced, more.dry_run.then_some("replaced")),
-            ReplaceOutcome::Unchanged => (&mut self.unchanged, None),
-            ReplaceOutcome::Earlier => (&mut more.earlier, None),
-            ReplaceOutcome::Later => (&mut more.later, Some("later")),
-            ReplaceOutcome::Missing => (&mut self.deleted, Some("deleted")),
-            ReplaceOutcome::Expired => (&mut self.expired, None),
-            ReplaceOutcome::Failed(_) => (&mut more.failed, Some("failed")),
+        let (count, name, is_listed) = match outcome {
+            ReplaceOutcome::Created if more.rollback => (&mut self.undeleted, "undeleted", more.dry_run),
+            ReplaceOutcome::Created => (&mut self.imported, "imported", false),
+            ReplaceOutcome::Replaced => (&mut more.replaced, "replaced", more.dry_run),
+            ReplaceOutcome::Unchanged => (&mut self.unchanged, "unchanged", false),
+            ReplaceOutcome::Earlier => (&mut more.earlier, "earlier", false),
+            ReplaceOutcome::Later => (&mut more.later, "later", true),
+            ReplaceOutcome::Missing => (&mut self.deleted, "deleted", true),
+            ReplaceOutcome::Expired => (&mut self.expired, "expired", false),
+            ReplaceOutcome::Failed(_) => (&mut more.failed, "failed", true),
             ReplaceOutcome::Refused(why) => bail!("{why}"),
         };
+
         *count += 1;
-        Ok(name)
+        if more.rollback {
+            more.count_in_bucket(line, name);
+        }
+        Ok(is_listed.then_some(name))
+    }
+
+    pub fn add_not_in_file(&mut self, line: &KeyLine, written: Option<Period>) {
+        let more = self.replacing.get_or_insert_default();
+        more.not_in_file += 1;
+        more.count_in_bucket(line, "not_in_file");
+        if written.is_some_and(Period::touches_window) {
+            more.not_in_file_in_window += 1;
+        }
     }
 
     pub fn keys(&self) -> usize {
@@ -122,13 +215,19 @@ impl Summary {
             (self.deleted, &format!("deleted {when}; use --undelete to restore them")),
             (if more.rollback { 0 } else { self.undeleted }, "undeleted"),
             (self.expired, "expired since the export"),
-            (more.not_in_file, "not in the file, and kept"),
+            (
+                more.not_in_file,
+                &format!("not in the file, and kept; {} written in the window", more.not_in_file_in_window),
+            ),
             (more.failed, "failed, for the reasons above"),
         ];
         let others = others.iter().filter(|(count, _)| *count > 0);
         lines.extend(others.map(|(count, what)| format!("{} {what}", counted(*count, "key"))));
         if self.props_set > 0 {
             lines.push(format!("buckets and bucket types whose properties were set: {}", self.props_set));
+        }
+        if !more.buckets.is_empty() {
+            lines.push(format!("\n{}", more.bucket_table()));
         }
         lines.join("\n")
     }

@@ -1,0 +1,87 @@
+//! What a rollback checks besides the keys that it sends: the age of the file, and the keys that it lacks.
+
+use anyhow::Result;
+use cartwheel_node::data::{KeyLine, ReplaceOutcome, Window};
+
+use super::summary::ListedKey;
+use super::window::{Period, overlap_warning, why_too_recent};
+use super::{File, Import};
+use crate::common::duration::date;
+use crate::data::doubts::doubts_about_listings;
+use crate::data::export_file::last_written_us;
+use crate::data::pages::{self, Pages};
+
+impl Import<'_> {
+    /// Returns when the versions in `line` were written, if this is a rollback from a file that has times.
+    pub(super) fn period_in_file(&self, line: &KeyLine) -> Result<Option<Period>> {
+        let (File::Export(_), Some(window)) = (&self.file, self.args.window()) else { return Ok(None) };
+        let (_, state) = line.decode()?;
+        Ok(Some(Period::of(&state, window)))
+    }
+
+    /// Counts a key as failed without writing it, because the file's value is one of those to undo.
+    pub(super) fn reject_bad_value(&mut self, line: &KeyLine) -> Result<()> {
+        self.bad_values += 1;
+        self.count_replaced(
+            line,
+            ReplaceOutcome::Failed("its value in the file was written in the window".into()),
+        )
+    }
+
+    /// Notes whether the file, which has been read to its end, is too recent to undo `window`.
+    pub(super) fn check_age_of_file(&mut self, window: Window) {
+        let File::Export(reader) = &self.file else {
+            let warning = "plain data has no times, so check yourself that the file is from before --since";
+            self.summary.warnings.push(warning.to_owned());
+            return;
+        };
+
+        match why_too_recent(&reader.times, self.bad_values, window) {
+            Some(why) => self.summary.replacing.get_or_insert_default().too_recent = Some(why),
+            None => self.summary.warnings.extend(overlap_warning(&reader.times, window)),
+        }
+    }
+
+    pub(super) async fn list_keys_not_in_file(&mut self, window: Window) -> Result<()> {
+        self.bar.set_message("looking for keys that the file lacks");
+        let doubts = doubts_about_listings(self.client).await;
+        if !doubts.is_empty() {
+            self.summary.warnings.push(format!("`not_in_file` may omit keys: {}", doubts.join("; ")));
+        }
+
+        if let File::Export(reader) = &self.file {
+            for scope in &reader.scopes {
+                self.buckets.extend(pages::buckets(self.client, scope).await?);
+            }
+        }
+
+        for bucket in std::mem::take(&mut self.buckets) {
+            let mut pages = Pages::new(self.client, "export", bucket.request());
+            while let Some(lines) = pages.next::<Vec<KeyLine>>().await? {
+                for line in lines {
+                    if !self.seen.contains(&self.hash_of(&line)) {
+                        self.count_not_in_file(&line, window);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn count_not_in_file(&mut self, line: &KeyLine, window: Window) {
+        let mut listed = ListedKey::new(line, "not_in_file");
+        match line.decode() {
+            Ok((_, state)) => {
+                let period = Period::of(&state, window);
+                let time = date(last_written_us(&state) / 1_000);
+                listed.reason = Some(format!("last written {time}, {}", period.in_words()));
+                listed.written = Some(period);
+                listed.written_at = Some(time);
+            }
+            Err(why) => listed.reason = Some(format!("written at an unknown time: {why}")),
+        }
+
+        self.summary.add_not_in_file(line, listed.written);
+        self.list(listed);
+    }
+}
