@@ -1,6 +1,7 @@
 //! Code shared by all command groups. It must not depend on any of them.
 
 pub mod access;
+pub mod advice;
 pub mod backup_folder;
 pub mod build;
 pub mod client;

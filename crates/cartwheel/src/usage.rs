@@ -37,6 +37,9 @@ fn intended_command(error: &Error) -> Option<String> {
     match parent.to_str()? {
         "sim" if is_argument => Some(format!("sim run {}", quoted(word))),
         "config" if is_file => Some(format!("config check {}", quoted(word))),
+        "backup" if word == "restore" => Some("restore BACKUP --config FILE".to_owned()),
+        "backup" if word == "check" => Some("backup verify DIR".to_owned()),
+        "backup" if ["delete", "remove", "rm"].contains(&word.as_str()) => Some("backup --help".to_owned()),
         "backup" if is_argument => Some("backup create DIR".to_owned()),
         "version" => Some("--version".to_owned()),
         "run" => Some("sim run SCENARIO".to_owned()),

@@ -14,6 +14,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use http::Method;
 use serde_json::json;
 
+use crate::common::advice::next_command;
 use crate::common::client::Client;
 use crate::common::output::{as_text, warn};
 
@@ -179,7 +180,10 @@ impl Bucket {
     }
 
     pub fn no_keys(&self) -> String {
-        format!("there is no bucket {self} with keys; `cartwheel bucket list` lists the buckets of a --type")
+        format!(
+            "there is no bucket {self} with keys; `{}` lists the buckets of a --type",
+            next_command("bucket list")
+        )
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests real clusters. Each node is a process of the built binary, and is killed with `kill -9`.
 
 mod addresses;
+mod advice;
 mod all_down;
 mod backup;
 mod backup_folder;

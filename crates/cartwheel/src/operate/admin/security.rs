@@ -154,7 +154,8 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
         lines.push(
             "to regain access, set `enabled = false` in one node's `security` file (restart the \
                     node if its configuration had none); that node then accepts everybody, so run \
-                    `security disable` there, or grant the missing permissions (docs/operate/users.md)"
+                    `cartwheel admin security disable` there, or grant the missing permissions; then remove \
+                    that setting (docs/operate/users.md)"
                 .to_owned(),
         );
     }

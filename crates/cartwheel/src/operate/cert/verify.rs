@@ -111,7 +111,8 @@ fn check_authority(certificate: &X509Certificate<'_>) -> Result<()> {
         Err(anyhow!("may not sign certificates"))
     } else if validity.not_after < now {
         Err(anyhow!(
-            "has expired on {}; create a new one with `cartwheel cert authority`",
+            "has expired on {}; create a new one with `cartwheel cert authority NEW_DIR`, and give it to all \
+             nodes and clients (docs/operate/security.md)",
             validity.not_after
         ))
     } else if validity.not_before > now {

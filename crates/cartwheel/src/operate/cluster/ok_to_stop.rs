@@ -10,6 +10,7 @@ use cartwheel_node::HealthReport;
 use http::Method;
 use serde::Serialize;
 
+use crate::common::advice::next_command;
 use crate::common::client::Client;
 use crate::common::duration::seconds;
 use crate::common::output::{counted, print_progress, print_result, success_if};
@@ -102,7 +103,11 @@ pub async fn run(
 fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String> {
     let Some(name) = name else { return Ok(cluster.node.clone()) };
     let is_known = |name: &str| cluster.members.iter().any(|member| member.name == name);
-    ensure!(is_known(name), "the cluster has no node {name:?}; `cartwheel cluster status` lists its nodes");
+    ensure!(
+        is_known(name),
+        "the cluster has no node {name:?}; `{}` lists its nodes",
+        next_command("cluster status")
+    );
     Ok(member_name(name, is_known))
 }
 

@@ -5,6 +5,7 @@ use cartwheel_node::{
 
 use super::space;
 use super::status::{ClusterStatus, address_cell};
+use crate::common::advice::next_command;
 use crate::common::output::{counted, quoted};
 use crate::common::survey::{NodeSurvey, Survey, active_members};
 use crate::common::table::Table;
@@ -38,11 +39,12 @@ pub fn status(report: &ClusterStatus) -> String {
     let waiting = joining.filter(|member| !is_staged(cluster, &member.name));
     lines.extend(waiting.map(|member| {
         let name = &member.name;
-        format!("{name} is waiting to join: cartwheel cluster join {}, then plan and commit", quoted(name))
+        let join = next_command(&format!("cluster join {}", quoted(name)));
+        format!("{name} is waiting to join: {join}")
     }));
     if !cluster.staged.is_empty() {
         lines.push(staged_changes(&cluster.staged));
-        lines.push("to see what would move: cartwheel cluster plan".to_owned());
+        lines.push(format!("to see what would move: {}", next_command("cluster plan")));
     }
     lines.join("\n")
 }
@@ -131,12 +133,13 @@ pub fn admin_response(response: &AdminAnswer, warnings: &[String]) -> String {
     staged.extend(response.staged_n.map(|n| format!("\n  n is raised to {n}")));
     match (&response.plan, &response.problem) {
         (Some(planned), _) => {
-            format!("{}\ncommit it: cartwheel cluster commit", plan(planned, warnings))
+            format!("{}\ncommit it: {}", plan(planned, warnings), next_command("cluster commit"))
         }
         (None, Some(problem)) => format!(
             "{staged}\nthese changes cannot be committed: {}\n\
-             they stay staged: stage further changes, or discard them with `cartwheel cluster clear`",
-            problem.message
+             they stay staged: stage further changes, or discard them with `{}`",
+            problem.message,
+            next_command("cluster clear")
         ),
         (None, None) if response.staged.is_empty() && response.staged_n.is_none() => {
             "no changes are staged".to_owned()

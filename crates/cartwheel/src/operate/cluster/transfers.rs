@@ -127,7 +127,10 @@ fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
         let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
         let alternative = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
         Some(if is_missing {
-            format!("{name} does not answer: start it, or `remove` it if it is dead{alternative}")
+            format!(
+                "{name} does not answer: start it{alternative}; if it is dead, `remove` it and `commit`, \
+                 which loses any writes that only it has"
+            )
         } else if member.seen == "down" {
             format!(
                 "{name} is running but unreachable from other members: check the network between \

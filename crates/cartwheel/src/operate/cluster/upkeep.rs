@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail};
 use cartwheel_node::{DiskReport, Report, RoundReport, Rounds};
 use indicatif::{HumanBytes, ProgressBar};
 
+use crate::common::advice::next_command;
 use crate::common::client::Client;
 use crate::common::output::{counted, print_progress, print_result, progress_bar, success_if};
 
@@ -26,10 +27,11 @@ pub async fn scrub(client: &Client, json: bool) -> Result<ExitCode> {
         ),
         0 => format!("{node} checked {} and found no damage", HumanBytes(now.scrub_bytes_read)),
         _ => format!(
-            "{node} found {} and kept what could be read; see its log for details. `cartwheel cluster \
-             transfers --watch` waits until it has fetched the rest. If this happens again, replace its \
-             disk",
-            counted(damaged, "damaged file")
+            "{node} found {} and kept what could be read; see its log for details. `{}` waits until it has \
+             fetched the rest. If this happens again, replace its disk once `{}` agrees",
+            counted(damaged, "damaged file"),
+            next_command("cluster transfers --watch"),
+            next_command("cluster ok-to-stop")
         ),
     })?;
     Ok(success_if(damaged == 0))

@@ -10,12 +10,20 @@ use crate::common::client::Client;
 pub async fn of_changes(client: &Client, changes: &[ChangeReport]) -> Result<Vec<String>> {
     let members = client.cluster().await?.members;
     let mut warnings = Vec::new();
-    for MemberReport { name, seen, .. } in &members {
+    for MemberReport { name, seen, status, .. } in &members {
         let mut dead = changes.iter().filter(|change| change.dead || change.change == ChangeKind::Remove);
-        if ["alive", "self"].contains(&seen.as_str()) && dead.any(|change| change.node == *name) {
+        if !dead.any(|change| change.node == *name) {
+            continue;
+        }
+
+        if ["alive", "self"].contains(&seen.as_str()) {
             warnings.push(format!(
                 "warning: {name} is alive, and data that only it holds would be lost: `leave`, or `replace` \
                  without `dead`, hands off that data first; `clear` discards the staged changes"
+            ));
+        } else if status != "joining" {
+            warnings.push(format!(
+                "warning: any writes that only {name} has will be lost; keep its disk if you can"
             ));
         }
     }

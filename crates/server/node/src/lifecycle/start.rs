@@ -25,7 +25,7 @@ use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::port::{ClientPort, Protocol};
 use crate::config::{Member, Settings};
 use crate::connection_limiter::ConnectionLimiter;
-use crate::error::FileError;
+use crate::error::{FileError, REJOIN_ADVICE};
 use crate::health::monitor;
 use crate::health::settings::CommonSettings;
 use crate::lifecycle::degraded;
@@ -97,7 +97,8 @@ pub enum RunError {
     /// could end up below an empty mount point, or in a directory that is still being copied or deleted.
     #[error(
         "{} was deleted, moved, replaced or unmounted while the node was running; stop the node, put its \
-         data directory back or empty it, and start the node again",
+         data directory back, and start the node again. With an empty directory, it fetches what the other \
+         members have, and any writes that only it had are lost",
         path.display()
     )]
     Displaced { path: PathBuf },
@@ -429,10 +430,7 @@ fn server(
     security.publish(node.status().cluster(), &settings.file.data);
     let saved_status = boot.cluster.as_ref().map(|cluster| cluster.status(settings.core.node));
     if saved_status == Some(Some(MemberStatus::Removed)) {
-        tracing::warn!(
-            "this node was removed, so it refuses clients; stop it, and empty its data directory \
-             before it rejoins"
-        );
+        tracing::warn!("this node was removed, so it refuses clients; {REJOIN_ADVICE}");
     }
     let may_rejoin = matches!(saved_status, None | Some(Some(MemberStatus::Left)));
     let flight = Flight::begin(settings, boot, now, (out.outputs(), node.next_timeout()));

@@ -21,7 +21,7 @@ pub(super) fn reconcile(data: &Path, policy: &mut Policy) {
                 marker = %path.display(),
                 "security was on, but this node has lost the cluster's users, and admits none of them \
                  until a peer supplies them. If no node has them, list users in a file (`security`), or \
-                 delete the marker and restart the node"
+                 delete the marker and restart the node, which then admits everybody"
             );
         }
         _ => return,

@@ -9,6 +9,8 @@ use cartwheel_core::ring::Token;
 use cartwheel_core::version::SIBLINGS_MAX;
 use tokio::time::Instant;
 
+use crate::error::REJOIN_ADVICE;
+
 /// The logger for the core's events. Per-request events are only logged at the `debug` and `trace` levels.
 pub(crate) struct EventLog {
     me: NodeId,
@@ -124,10 +126,7 @@ impl EventLog {
         match status {
             _ if node != self.me => tracing::info!(member, status = status_text, "a member changed"),
             MemberStatus::Removed => {
-                tracing::warn!(
-                    "this node was removed from the cluster: it refuses clients; stop it, and empty \
-                     its data directory before it rejoins"
-                );
+                tracing::warn!("this node was removed from the cluster: it refuses clients; {REJOIN_ADVICE}");
             }
             MemberStatus::Left => {
                 tracing::info!("this node has handed over its data and left the cluster; it may be stopped");

@@ -56,8 +56,8 @@ impl Server {
         }
         let message = format!(
             "the change cannot finish without {stopped}, which this node cannot reach; \
-            start it, or stage `remove` if it is dead, or `clear` the plan; with --force, the change \
-            waits for it"
+            start it, or `clear` the plan; if it is dead, stage `remove`, which loses any writes that only it \
+            has; with --force, the change waits for it"
         );
         Err(AdminError::new("stopped", message))
     }
@@ -70,7 +70,7 @@ impl Server {
                 "stopped",
                 format!(
                     "{stopped} would have to hand over its copies, but this node cannot reach it; \
-                     start it, or name it with --dead"
+                     start it, or name it with --dead, which loses any writes that only it has"
                 ),
             )),
         }
