@@ -1,8 +1,10 @@
 //! Tests that this version can open the data, backups, exports and recordings of earlier releases.
 //!
 //! `formats/make.sh` wrote the folder `1` with the binary of 3bf0cfc, `2` with that of 91872ac, `a55af26b`
-//! with the first binary that can export, `0.1.1` with the first one that uses format 3, and `803ff86f` and
-//! `682b61df` with those releases.
+//! with the first binary that can export, `0.1.1` with the first one that uses format 3, and the others with the
+//! releases that they are named after.
+
+mod folders;
 
 use std::path::Path;
 use std::process::Command;
@@ -91,16 +93,24 @@ fn the_data_the_backup_and_the_recording_of_803ff86f_open_completely() {
 
 #[test]
 fn the_data_the_backup_and_the_recording_of_682b61df_open_completely() {
-    let check = |node: &Node| {
-        assert_has_format_3(node);
-        assert_keeps_the_stamp(node);
-        assert_remembers_the_retry(node);
-        assert_has_retried_and_renewed_counters(node);
-        assert_eq!(increment(node, "busy", 1_001), 520, "the oldest of its request IDs is kept");
-    };
-    open_data("682b61df", check);
-    restore_backup("682b61df", check);
+    open_data("682b61df", assert_has_all_request_ids);
+    restore_backup("682b61df", assert_has_all_request_ids);
     show_recording("682b61df", 5_368);
+}
+
+#[test]
+fn the_data_the_backup_and_the_recording_of_1991d120_open_completely() {
+    open_data("1991d120", assert_has_all_request_ids);
+    restore_backup("1991d120", assert_has_all_request_ids);
+    show_recording("1991d120", 6_347);
+}
+
+fn assert_has_all_request_ids(node: &Node) {
+    assert_has_format_3(node);
+    assert_keeps_the_stamp(node);
+    assert_remembers_the_retry(node);
+    assert_has_retried_and_renewed_counters(node);
+    assert_eq!(increment(node, "busy", 1_001), 520, "the oldest of its request IDs is kept");
 }
 
 fn assert_has_retried_and_renewed_counters(node: &Node) {
@@ -152,14 +162,16 @@ fn the_exports_of_all_releases_are_imported_completely() {
     import("a55af26b", 8);
     import("0.1.1", 8);
     assert_remembers_the_retry(&import("803ff86f", 9).nodes[0]);
-    let cluster = import("682b61df", 11);
-    assert_remembers_the_retry(&cluster.nodes[0]);
-    assert_has_retried_and_renewed_counters(&cluster.nodes[0]);
+    for release in ["682b61df", "1991d120"] {
+        let cluster = import(release, 11);
+        assert_remembers_the_retry(&cluster.nodes[0]);
+        assert_has_retried_and_renewed_counters(&cluster.nodes[0]);
+    }
 }
 
 #[test]
 fn a_bad_deploy_is_rolled_back_from_the_backups_of_all_releases() {
-    for release in ["1", "2", "a55af26b", "803ff86f", "682b61df"] {
+    for release in ["1", "2", "a55af26b", "803ff86f", "682b61df", "1991d120"] {
         let cluster = Cluster::of_size(1, |_| String::new());
         let node = &cluster.nodes[0];
         unpack(&format!("{release}/backup.tar.gz"), cluster.dir.path());

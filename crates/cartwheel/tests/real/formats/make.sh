@@ -1,6 +1,6 @@
 #!/bin/sh
-# Creates data.tar.gz, backup.tar.gz and, if the release can, export.jsonl in a folder. Run it with the binary
-# of that release:
+# Creates data.tar.gz, backup.tar.gz and, if the release can, export.jsonl and folders.tar.gz in a folder. Run
+# it with the binary of that release:
 #
 #     unshare -rn faketime --exclude-monotonic -m -f -2y ./make.sh /path/to/cartwheel 2
 #
@@ -127,4 +127,45 @@ kill -s $signal $n1
 wait $n1 || true
 tar -C n1 -Sc data | gzip -9 >"$here/data.tar.gz"
 tar -C n1/backups -Sc old | gzip -9 >"$here/backup.tar.gz"
+
+# Writes what `backup create` leaves of three members with N = 3: `complete`, `killed` and `member-down`.
+backup_folders() {
+    cd "$(mktemp -d)"
+    pids=
+    trap 'kill $pids 2>/dev/null || true' EXIT
+    for number in 1 2 3; do
+        member n$number 800$number $number
+        sed -i 's/^n = 2$/n = 3/' n$number/node.toml
+        printf '[[member]]\nname = "n3"\npeer = "127.0.0.1:3"\n' >>n$number/node.toml
+        "$cartwheel" serve --config n$number/node.toml 2>n$number/log &
+        pids="$pids $!"
+    done
+    n3=$!
+    for number in 1 2 3; do
+        curl -sf --retry 60 --retry-delay 1 --retry-all-errors 127.0.0.1:800$number/ready
+    done
+    sleep 3
+
+    for number in $(seq 40); do put -d "value-$number" "$keys/key-$number?w=all"; done
+    put -d one "$keys/siblings?w=all"
+    put -d two "$keys/siblings?w=all"
+    put -d gone "$keys/deleted?w=all"
+    curl -sf -X DELETE -H "X-Riak-Vclock: $(context_of deleted)" "$keys/deleted?w=all"
+    data_type counter 'visits?w=all' 5
+    export CARTWHEEL_NODE=http://127.0.0.1:8001
+    "$cartwheel" backup create complete
+
+    # At this rate, the command has copied a part of each member when it is killed.
+    "$cartwheel" backup create killed --rate-limit 1kB &
+    sleep 6
+    kill -9 $!
+    wait $! || true
+
+    kill -9 $n3
+    put -d owed "$keys/owed"
+    sleep 3
+    "$cartwheel" backup create member-down || [ $? = 1 ]
+    tar -Sc complete killed member-down | gzip -9 >"$here/folders.tar.gz"
+}
+if "$cartwheel" backup create --help >/dev/null 2>&1; then backup_folders; fi
 ls -l "$here"

@@ -1,0 +1,115 @@
+//! Tests the folders that `backup create` of release 1991d120 wrote, of three members with N = 3.
+
+use std::path::Path;
+
+use tempfile::TempDir;
+
+use super::unpack;
+use crate::cluster::{Cluster, Node, wait_until, wait_until_all_are_connected};
+use crate::data_commands::{run, run_json};
+use crate::http::get;
+
+/// The number of keys named `key-1`, `key-2` and so on.
+const NUMBERED_KEYS: usize = 40;
+
+#[test]
+fn a_complete_folder_is_verified_exported_and_restored() {
+    assert_is_usable("complete", assert_has_the_common_keys);
+}
+
+#[test]
+fn a_folder_that_lacks_one_member_of_three_is_verified_exported_and_restored() {
+    assert_is_usable("member-down", |node| {
+        assert_has_the_common_keys(node);
+        assert_eq!(values(node, "owed"), ["owed"], "written while n3 was down");
+    });
+}
+
+#[test]
+fn the_folder_of_a_killed_command_is_refused() {
+    let dir = unpacked_folders();
+    let backup = dir.path().join("killed");
+    let file = dir.path().join("export.jsonl");
+    let [node, ..] = members(&dir);
+
+    run(&node, &["backup", "verify", text(&backup)], 1);
+
+    run(&node, &["export", text(&file), "--from-backup", text(&backup)], 1);
+    assert!(!file.exists());
+
+    run(&node, &["restore", text(&backup), "--config", text(&node.config())], 2);
+    assert!(!node.data().exists());
+}
+
+/// Verifies a folder, and applies `check` to an import of its export and to each restored member.
+fn assert_is_usable(folder: &str, check: fn(&Node)) {
+    let dir = unpacked_folders();
+    let backup = dir.path().join(folder);
+    let file = dir.path().join("export.jsonl");
+
+    let other_cluster = Cluster::of_size(1, |_| String::new());
+    let importer = &other_cluster.nodes[0];
+    run(importer, &["backup", "verify", text(&backup)], 0);
+    run(importer, &["export", text(&file), "--from-backup", text(&backup)], 0);
+    run(importer, &["import", text(&file)], 0);
+    check(importer);
+
+    let mut nodes = members(&dir);
+    for node in &nodes {
+        run(node, &["restore", text(&backup), "--config", text(&node.config())], 0);
+    }
+    for node in &mut nodes {
+        node.start();
+    }
+    wait_until_all_are_connected(&nodes);
+
+    // This comes before any read, whose repair would fill a member that has started empty.
+    wait_until("all members have the same keys", || {
+        let [n1, n2, n3] = nodes.each_ref().map(merkle_roots);
+        n1 == n2 && n2 == n3
+    });
+    for node in &nodes {
+        check(node);
+        assert!(!node.has_quarantined_data());
+    }
+}
+
+fn assert_has_the_common_keys(node: &Node) {
+    for number in 1..=NUMBERED_KEYS {
+        assert_eq!(values(node, &format!("key-{number}")), [format!("value-{number}")]);
+    }
+    assert_eq!(values(node, "siblings"), ["one", "two"]);
+    assert_eq!(get(node.http, "/buckets/carts/keys/deleted").expect("answered").status, 404);
+    assert_eq!(run_json(node, &["get", "-t", "counters", "b", "visits"], 0)["value"], 5);
+}
+
+fn values(node: &Node, key: &str) -> Vec<String> {
+    let mut values = get(node.http, &format!("/buckets/carts/keys/{key}")).expect("answered").values();
+    values.sort();
+    values
+}
+
+fn merkle_roots(node: &Node) -> Vec<serde_json::Value> {
+    let partitions: Vec<serde_json::Value> = node.get_page("partitions");
+    partitions.iter().map(|partition| partition["root"].clone()).collect()
+}
+
+fn unpacked_folders() -> TempDir {
+    let dir = tempfile::tempdir().expect("a directory");
+    unpack("1991d120/folders.tar.gz", dir.path());
+    dir
+}
+
+/// Configures the members at new addresses, without starting them.
+fn members(dir: &TempDir) -> [Node; 3] {
+    let nodes = ["n1", "n2", "n3"].map(|name| Node::new(dir, name));
+    let addresses = nodes.each_ref().map(|node| (node.name.as_str(), node.peer));
+    for node in &nodes {
+        node.configure("shop", &addresses);
+    }
+    nodes
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().expect("UTF-8")
+}
