@@ -1,5 +1,8 @@
 # Cartwheel alerts. The scrape job must be named `cartwheel`. docs/operate/monitoring.md explains each alert
 # and how to respond.
+#
+# A failed scrape ends a node's series, which would restart `for`. `last_over_time` bridges the gap. Its range
+# is shorter than `for`, so that the last sample of a stopped node cannot raise an alert by itself.
 groups:
   # Nodes debounce these checks themselves, so `for` is used only where a brief failure is harmless.
   - name: cartwheel-health
@@ -14,6 +17,10 @@ groups:
         expr: cartwheel_health_check_failed{check="no_quorum"} == 1
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.instance }} cannot reach a quorum" }
+      - alert: CartwheelDataLost
+        expr: last_over_time(cartwheel_health_check_failed{check="data_lost"}[5m]) == 1
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.instance }} reports lost data: all homes of a partition started empty" }
       - alert: CartwheelDiskHangs
         expr: cartwheel_health_check_failed{check="disk_hung"} == 1
         labels: { severity: critical }
@@ -23,7 +30,7 @@ groups:
         labels: { severity: critical }
         annotations: { summary: "the store of {{ $labels.instance }} is rejecting writes: {{ $labels.check }}" }
       - alert: CartwheelDiskFills
-        expr: cartwheel_health_check_failed{check="disk_nearly_full"} == 1
+        expr: last_over_time(cartwheel_health_check_failed{check="disk_nearly_full"}[5m]) == 1
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "less than 10% of the disk of {{ $labels.instance }} is left for writes" }
@@ -32,7 +39,7 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "the clock of {{ $labels.instance }} disagrees with the other members" }
       - alert: CartwheelCatchesUp
-        expr: cartwheel_health_check_failed{check="catching_up"} == 1
+        expr: last_over_time(cartwheel_health_check_failed{check="catching_up"}[15m]) == 1
         for: 1h
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has been catching up for an hour" }
@@ -45,7 +52,7 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} cannot load its changed certificates or users" }
       - alert: CartwheelSettingsDiffer
-        expr: cartwheel_health_check_failed{check="settings_differ"} == 1
+        expr: last_over_time(cartwheel_health_check_failed{check="settings_differ"}[3m]) == 1
         for: 5m
         labels: { severity: critical }
         annotations: { summary: "the settings of {{ $labels.instance }} differ from those of another member" }
@@ -70,33 +77,41 @@ groups:
         labels: { severity: warning }
         annotations: { summary: "files on the disk of {{ $labels.instance }} were damaged" }
       - alert: CartwheelBackupOverdue
-        # Fires at an age of 36 hours, and gives a new node a day for its first backup.
-        expr: time() - cartwheel_backup_timestamp_seconds > 12 * 3600
-        for: 1d
+        # A node reports 0 until its first backup, for which it gets a day. Without `for`, no outage of a node
+        # or of Prometheus can postpone the alert.
+        expr: >
+          time() - (last_over_time(cartwheel_backup_timestamp_seconds[1h]) > 0) > 36 * 3600
+          or (
+            last_over_time(cartwheel_backup_timestamp_seconds[1h]) == 0
+            and max_over_time(cartwheel_backup_timestamp_seconds[1d]) == 0
+            and last_over_time(cartwheel_backup_timestamp_seconds[1d] offset 1d)
+          )
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has no recent backup" }
       - alert: CartwheelScrubOverdue
-        expr: time() - cartwheel_scrub_end_timestamp_seconds > 7 * 86400
+        expr: time() - last_over_time(cartwheel_scrub_end_timestamp_seconds[12h]) > 7 * 86400
         for: 3d
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has not finished a scrub for days" }
       - alert: CartwheelStoreOutgrowsDisk
-        expr: deriv(cartwheel_store_bytes[6h]) * 3 * 86400 > cartwheel_disk_free_bytes - cartwheel_disk_needed_bytes
+        expr: >
+          deriv(cartwheel_store_bytes[6h]) * 3 * 86400
+          > last_over_time(cartwheel_disk_free_bytes[15m]) - last_over_time(cartwheel_disk_needed_bytes[15m])
         for: 1h
         labels: { severity: warning }
         annotations: { summary: "the store of {{ $labels.instance }} will fill its disk within three days" }
       - alert: CartwheelMergesLag
-        expr: cartwheel_store_unmerged_flushes > 20
+        expr: last_over_time(cartwheel_store_unmerged_flushes[5m]) > 20
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} is throttling writes because table merges are behind" }
       - alert: CartwheelHintsGrow
-        expr: sum by (home) (cartwheel_hints) > 0 and sum by (home) (deriv(cartwheel_hints[15m])) > 0
+        expr: sum by (home) (last_over_time(cartwheel_hints[5m])) > 0 and sum by (home) (deriv(cartwheel_hints[15m])) > 0
         for: 30m
         labels: { severity: warning }
         annotations: { summary: "hints for {{ $labels.home }} keep growing: it has been unavailable for a long time" }
       - alert: CartwheelMemberDown
-        expr: max(cartwheel_peers_down) > 0
+        expr: max(last_over_time(cartwheel_peers_down[5m])) > 0
         for: 10m
         labels: { severity: warning }
         annotations: { summary: "the cluster considers a member down" }
@@ -110,12 +125,12 @@ groups:
         labels: { severity: info }
         annotations: { summary: "a bucket was set to last_write_wins, which loses acknowledged writes" }
       - alert: CartwheelKeysDrop
-        expr: cartwheel_keys < 0.5 * (max_over_time(cartwheel_keys[1h]) > 1000)
+        expr: last_over_time(cartwheel_keys[3m]) < 0.5 * (max_over_time(cartwheel_keys[1h]) > 1000)
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has lost more than half of its keys within an hour" }
       - alert: CartwheelMemoryFills
-        expr: cartwheel_memory_bytes > 0.9 * cartwheel_memory_limit_bytes
+        expr: last_over_time(cartwheel_memory_bytes[3m]) > 0.9 * last_over_time(cartwheel_memory_limit_bytes[3m])
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} is using more than 90% of its memory limit" }

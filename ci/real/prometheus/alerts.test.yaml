@@ -210,3 +210,11 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="CartwheelSettingsDiffer",alertstate="firing"})
         eval_time: 6m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_health_check_failed{instance="bad",check="data_lost"}', values: 1x1 }
+      - { series: 'cartwheel_health_check_failed{instance="good",check="data_lost"}', values: 1 0 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelDataLost",alertstate="firing",severity="critical"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]

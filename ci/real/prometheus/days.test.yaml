@@ -18,3 +18,32 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="CartwheelBackupOverdue",alertstate="firing"})
         eval_time: 2d
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  # Failed scrapes postpone neither alert.
+  - interval: 6h
+    input_series:
+      - { series: 'cartwheel_scrub_end_timestamp_seconds{instance="bad"}', values: 0x42 stale 0 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelScrubOverdue",alertstate="firing"})
+        eval_time: 11d
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 6h
+    input_series:
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="old"}', values: 1x4 stale _ _ 1 }
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="never"}', values: 0x3 stale _ _ _ 0 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelBackupOverdue",alertstate="firing"})
+        eval_time: 2d
+        exp_samples: [{ labels: '{instance="old"}', value: 1 }, { labels: '{instance="never"}', value: 1 }]
+  # The alert stays during a failed scrape. New nodes, new disks and former members do not raise it.
+  - interval: 30m
+    input_series:
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="bad"}', values: 43199x95 stale }
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="good"}', values: 43201x96 }
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="new"}', values: _x50 0x46 }
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="new-disk"}', values: 1x60 0x35 }
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="left"}', values: 1x70 stale }
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="left-without"}', values: 0x70 stale }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelBackupOverdue",alertstate="firing"})
+        eval_time: 2d
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
