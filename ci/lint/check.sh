@@ -15,6 +15,9 @@ RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 
 # Each crate must have everything that it needs in its own package.
 cargo package --workspace --no-verify --allow-dirty --no-metadata --quiet
+for manifest in $(git grep -l '^publish.workspace = true' -- 'crates/*/Cargo.toml'); do
+  [ -f "$(dirname "$manifest")/LICENSE" ] || { echo "add a link to LICENSE beside $manifest"; exit 1; }
+done
 # A package can only include files from outside its crate through symlinks.
 if grep -rnE 'include(_str|_bytes)?!\("(\.\./){3}' crates/*/src crates/*/*/src; then
   echo "these packages would not compile: add a link to the file to the crate"

@@ -9,13 +9,18 @@ type ScenarioFile = (String, String, PathBuf);
 
 /// Generates an expression listing all scenarios, for `src/lib.rs` to include.
 fn main() -> io::Result<()> {
-    let directory = Path::new("sim-scenarios").canonicalize()?;
+    // In a checkout without symbolic links, the link is an ordinary file.
+    let link = Path::new("sim-scenarios");
+    let directory = if link.is_dir() { link } else { Path::new("../../../sim-scenarios") };
+    let directory = directory.canonicalize()?;
     println!("cargo::rerun-if-changed={}", directory.display());
+
     let mut files = Vec::new();
     find(&directory, "", &mut files)?;
     files.sort();
     // The folders in `tests` are also found through their former paths.
     files.dedup_by(|one, other| one.0 == other.0 && one.1 == other.1);
+
     let mut code = String::from("&[\n");
     for (folder, name, path) in files {
         code += &format!(

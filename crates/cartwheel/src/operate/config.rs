@@ -65,7 +65,7 @@ fn check(path: &Path) -> Result<String> {
 
 /// Returns the example file from the documentation.
 fn example() -> &'static str {
-    let docs = include_str!("../../configuration.md");
+    let docs = include_str!(concat!(env!("OUT_DIR"), "/configuration.md"));
     let block = docs.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
     block.unwrap_or_default()
 }
