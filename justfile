@@ -194,9 +194,14 @@ ci-optimized:
 
 # Run CI, and then the checks that take too long for it. Each part also runs alone.
 [group("ci")]
-ci-full $CARGO_INCREMENTAL="0": ci ci-optimized ci-libraries ci-docs ci-sim ci-disks ci-real
+ci-full $CARGO_INCREMENTAL="0": ci ci-optimized ci-macos ci-libraries ci-docs ci-sim ci-disks ci-real
     {{just_executable()}} drills
     ci/dist.sh
+
+# Check that all targets, including the tests, compile for macOS.
+[group("ci")]
+ci-macos:
+    ci/lint/macos.sh
 
 # Run the libraries' slow tests and long histories, and lint the other workspaces.
 [group("ci")]

@@ -19,7 +19,8 @@
 //!
 //! Several clusters can run at the same time, in one process or on one machine: they share only memory and
 //! the temporary directory. Each node has its own runtime, so its clock keeps running when a test pauses the
-//! clock of the test's runtime.
+//! clock of the test's runtime. Starting a cluster raises the process's soft limit on open files, which a few
+//! clusters would otherwise use up.
 
 mod node;
 mod types;
@@ -122,6 +123,8 @@ impl TestClusterBuilder {
     /// Returns [`TestError::Node`] if a node does not start, or [`TestError::NotReady`] if reads keep
     /// failing.
     pub async fn start(self) -> Result<TestCluster, TestError> {
+        cartwheel_node::raise_open_file_limit();
+
         let mut attempts = 1..START_ATTEMPTS_MAX;
         loop {
             let mut cluster = self.stopped_cluster()?;

@@ -7,7 +7,6 @@ use std::process::ExitCode;
 use anyhow::{Result, anyhow};
 use cartwheel_node::degraded::{self, Retries};
 use cartwheel_node::{LOG_FILTER, LogFormat, RunError, Settings, StartError};
-use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::runtime::Builder;
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
@@ -78,12 +77,10 @@ fn network_threads() -> usize {
 fn raise_file_limit(connections_max: u32) {
     /// File descriptors reserved for peer connections and the store.
     const OTHER_FILES: u64 = 2_000;
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    // If the limit cannot be raised, it is left unchanged.
-    _ = setrlimit(Resource::Nofile, limit);
+
+    let limit = cartwheel_node::raise_open_file_limit();
     let wanted = u64::from(connections_max) + OTHER_FILES;
-    if let Some(allowed) = getrlimit(Resource::Nofile).current.filter(|allowed| *allowed < wanted) {
+    if let Some(allowed) = limit.filter(|allowed| *allowed < wanted) {
         tracing::warn!(
             allowed,
             wanted,

@@ -45,7 +45,11 @@ fn built_in_scenarios_are_found_by_name_unless_there_is_such_a_file() {
 #[test]
 fn a_shrunk_file_replays_with_its_own_command_whatever_its_name() {
     let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join(std::ffi::OsStr::from_bytes(b"it's\t100%s\n\x1b7\\\xff.toml"));
+    // The file systems of macOS accept only UTF-8.
+    let non_ascii: &[u8] = if cfg!(target_os = "linux") { b"\xff" } else { "ß".as_bytes() };
+    let name = [b"it's\t100%s\n\x1b7\\", non_ascii, b".toml"].concat();
+    let path = directory.path().join(std::ffi::OsStr::from_bytes(&name));
+
     let bug = "amnesia-reuses-actor";
     let shrink = ["shrink", bug, "--flaw", bug, "--budget", "0s", "--why-seeds", "0"];
     let shrunk = Command::new(crate::binary()).args(shrink).arg("--output").arg(&path).output().unwrap();

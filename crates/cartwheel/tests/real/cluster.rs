@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use cartwheel_real::ProcessGroup;
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::http;
@@ -29,6 +29,9 @@ pub fn cartwheel() -> Command {
 
 /// Returns a command whose process exits if the tests are killed.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
+    // Each test starts a process before it connects, and all tests share one limit.
+    cartwheel_node::raise_open_file_limit();
+
     let mut command = Command::new(program);
     command.process_group(PROCESSES.id());
     command
@@ -133,11 +136,20 @@ impl Node {
     }
 
     /// Returns the resident memory of the process in bytes.
+    #[cfg(target_os = "linux")]
     pub fn memory(&self) -> u64 {
         let id = self.child.as_ref().expect("the node is running").id();
         let status = fs::read_to_string(format!("/proc/{id}/status")).expect("Linux");
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a size");
         line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
+    }
+
+    /// Returns the resident memory of the process in bytes.
+    #[cfg(not(target_os = "linux"))]
+    pub fn memory(&self) -> u64 {
+        let id = self.pid().as_raw_nonzero().to_string();
+        let output = command("ps").args(["-o", "rss=", "-p", &id]).output().expect("ps");
+        String::from_utf8_lossy(&output.stdout).trim().parse::<u64>().expect("a number") * 1024
     }
 
     pub fn data(&self) -> PathBuf {
@@ -170,7 +182,10 @@ impl Node {
     }
 
     /// Limits the size of each file that the node writes. `None` removes the limit.
+    #[cfg(target_os = "linux")]
     pub fn limit_files(&self, bytes: Option<u64>) {
+        use rustix::process::{Resource, Rlimit, prlimit};
+
         let limit = Rlimit { current: bytes, maximum: None };
         prlimit(Some(self.pid()), Resource::Fsize, limit).expect("a limit");
     }

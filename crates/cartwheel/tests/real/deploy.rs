@@ -169,6 +169,9 @@ fn alerts_use_existing_metrics_and_are_documented() {
         alerts.split(|c: char| !is_name(c)).filter(|word| word.starts_with("cartwheel_")).collect();
     assert!(used.len() >= 8, "{used:?}");
     for name in used {
+        if name.starts_with("cartwheel_memory_") && !cfg!(target_os = "linux") {
+            continue;
+        }
         let family = name.trim_end_matches("_bucket").trim_end_matches("_total");
         assert!(page.contains(&format!("# TYPE {family} ")), "{name} is not measured");
     }

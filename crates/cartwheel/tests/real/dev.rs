@@ -148,9 +148,12 @@ fn all_nodes_stop_when_the_terminal_closes_or_dev_is_killed() {
     let data = dir.path().join("dev").display().to_string();
     let port = free_ports(PORTS);
     // If these tests were started with `nohup`, they ignore SIGHUP, and all their child processes would
-    // ignore it too.
+    // ignore it too. On other systems than Linux, `dev` handles the signal regardless.
     let mut with_default_hangup = command("env");
-    with_default_hangup.arg("--default-signal=HUP").arg(cartwheel().get_program());
+    if cfg!(target_os = "linux") {
+        with_default_hangup.arg("--default-signal=HUP");
+    }
+    with_default_hangup.arg(cartwheel().get_program());
     let mut dev = DevCluster::start_command(with_default_hangup, &data, port, &[]);
     assert!(!all_stopped_cleanly(&data), "the nodes are still running");
     signal(&dev.process, Signal::HUP);
@@ -165,6 +168,7 @@ fn all_nodes_stop_when_the_terminal_closes_or_dev_is_killed() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_cluster_started_with_nohup_continues_after_the_terminal_has_closed() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("dev").display().to_string();

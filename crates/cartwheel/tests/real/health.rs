@@ -217,6 +217,7 @@ fn a_wrong_clock_shows_only_on_its_own_node() {
 
 #[test]
 #[ignore = "second tier: slow"]
+#[cfg(target_os = "linux")]
 fn a_node_whose_store_fails_shows_it_while_it_is_degraded() {
     let cluster = Cluster::of_three();
     let node = &cluster.nodes[2];

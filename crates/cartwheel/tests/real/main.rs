@@ -13,6 +13,7 @@ mod damage_trials;
 mod damaged_disk;
 mod data_commands;
 mod data_types;
+#[cfg(target_os = "linux")]
 mod degraded;
 mod deploy;
 mod dev;

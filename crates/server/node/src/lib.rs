@@ -45,7 +45,7 @@ pub use admin::report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
 pub use admin::types::{TypeReport, TypeRequest};
-pub use cartwheel_store::{LOG_FILTER, Novelty, create_private_directory};
+pub use cartwheel_store::{LOG_FILTER, Novelty, create_private_directory, raise_open_file_limit};
 pub use clients::ignored_props::describe_ignored_props;
 pub use config::endpoint::Endpoint;
 pub use config::{

@@ -465,8 +465,9 @@ mod tests {
         assert!(error.to_string().contains("writing took too long"), "{error}");
     }
 
-    /// DNS still returns the previous address of a restarted peer.
+    /// DNS still returns the previous address of a restarted peer. Only Linux has 127.0.0.2 by default.
     #[tokio::test]
+    #[cfg(target_os = "linux")]
     async fn a_peer_is_called_at_the_address_from_which_it_has_connected() {
         let ip = IpAddr::from([127, 0, 0, 2]);
         let listener = TcpListener::bind((ip, 0)).await.expect("a port");

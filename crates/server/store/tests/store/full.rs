@@ -1,16 +1,12 @@
 //! Tests with a disk that is full of the store's own data.
 
-use std::fs::{self, File};
-use std::os::unix::fs::symlink;
+use std::fs;
 use std::path::Path;
-use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use cartwheel_core::internal::{StorageCompletion, Update};
 use cartwheel_core::storage::StorageError;
-use cartwheel_core::version::Policy;
 
-use crate::support::{PARTITIONS, TestStore, delete, key, open, put, start, temporary_directory};
+use crate::support::{TestStore, delete, key, open, put, temporary_directory};
 
 const KEYS: u64 = 3_000;
 /// The cap, in bytes, on the memory for new writes and on the size of a table.
@@ -72,7 +68,17 @@ fn a_full_disk_accepts_deletes_which_free_space() {
 /// A process is killed before its last sync, and the next one starts on a full disk. The last write is
 /// readable, but may exist only in the page cache.
 #[test]
+#[cfg(target_os = "linux")]
 fn the_last_write_before_a_start_on_a_full_disk_does_not_count_as_durable() {
+    use std::fs::File;
+    use std::os::unix::fs::symlink;
+    use std::sync::mpsc;
+
+    use cartwheel_core::internal::{StorageCompletion, Update};
+    use cartwheel_core::version::Policy;
+
+    use crate::support::{PARTITIONS, start};
+
     let dir = temporary_directory();
     let opened = open(dir.path());
     let id = opened.store;

@@ -76,6 +76,7 @@ async fn a_call_for_another_generation_delivers_only_permitted_messages() {
 
 #[tokio::test]
 async fn thousands_of_half_open_connections_do_not_keep_peers_out() {
+    crate::raise_open_file_limit();
     let (address, mut inputs, rejections) = start_listener().await;
     let mut strangers = Vec::new();
     for _ in 0..2_000 {

@@ -32,6 +32,9 @@ pub struct Caches {
 
 impl Default for Caches {
     fn default() -> Self {
+        // `FILES_MAX` alone reaches the default limit of macOS.
+        crate::open_files::raise_open_file_limit();
+
         Self {
             cache: Arc::new(Cache::with_capacity_bytes(CACHE_BYTES)),
             files: Arc::new(DescriptorTable::new(FILES_MAX)),
