@@ -2,14 +2,11 @@
 
 use std::io::ErrorKind;
 use std::net::TcpListener;
-use std::process::Command;
 
 use cartwheel_app::App;
 use cartwheel_client::{Builder, Client, Error};
 
 use super::fuzz;
-
-const ADDRESS: &str = "ADDRESS_OF_THE_PARENT";
 
 fn put(builder: Builder, address: &str) -> Error {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -47,11 +44,13 @@ fn a_thread_is_refused_unless_its_client_allows_real_nodes() {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_subprocess_is_refused() {
+    const ADDRESS: &str = "ADDRESS_OF_THE_PARENT";
+
     if let Ok(address) = std::env::var(ADDRESS) {
         return assert!(matches!(put(Client::builder(), &address), Error::Setup(_)));
     }
     assert_no_connection(|address| {
-        let mut child = Command::new(std::env::current_exe().unwrap());
+        let mut child = std::process::Command::new(std::env::current_exe().unwrap());
         let output = child.env_clear().env(ADDRESS, address).arg("a_subprocess_is_refused").output().unwrap();
         assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
     });
