@@ -242,12 +242,13 @@ ci-disks $CARGO_INCREMENTAL="0": _release
     CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --ignored full_disks
     CARTWHEEL_DISK_TRIALS=0..9 ci/test.sh --lib -- --ignored a_full_disk_regains
 
-# Test real nodes with reused keys, single faults, slow links, the benchmarks, Prometheus and Riak's clients.
+# Test real nodes with reused keys, single faults, slow links, nightly backups, the benchmarks, Prometheus and Riak's clients.
 [group("ci")]
 ci-real $CARGO_INCREMENTAL="0": _release
     ci/real/bench.sh
     TEST_TIME_LIMIT=1h CARTWHEEL_ROUNDS=10000 CARTWHEEL_BINARY=$PWD/target/release/cartwheel ci/test.sh --test real -- --include-ignored reused_keys
     ci/real/one-fault.sh
     ci/real/slow_links.py target/release/cartwheel
+    python3 -B ci/real/backup_nights.py target/release/cartwheel
     ci/real/prometheus.sh
     conformance/run.sh

@@ -78,14 +78,18 @@ groups:
         annotations: { summary: "files on the disk of {{ $labels.instance }} were damaged" }
       - alert: CartwheelBackupOverdue
         # A node reports 0 until its first backup, for which it gets a day. Without `for`, no outage of a node
-        # or of Prometheus can postpone the alert.
+        # or of Prometheus can postpone the alert. A usable backup of the cluster also covers a member that it
+        # lacks. If you scrape several clusters, add the label that tells them apart to `on (job)`.
         expr: >
-          time() - (last_over_time(cartwheel_backup_timestamp_seconds[1h]) > 0) > 36 * 3600
-          or (
-            last_over_time(cartwheel_backup_timestamp_seconds[1h]) == 0
-            and max_over_time(cartwheel_backup_timestamp_seconds[1d]) == 0
-            and last_over_time(cartwheel_backup_timestamp_seconds[1d] offset 1d)
+          (
+            time() - (last_over_time(cartwheel_backup_timestamp_seconds[1h]) > 0) > 36 * 3600
+            or (
+              last_over_time(cartwheel_backup_timestamp_seconds[1h]) == 0
+              and max_over_time(cartwheel_backup_timestamp_seconds[1d]) == 0
+              and last_over_time(cartwheel_backup_timestamp_seconds[1d] offset 1d)
+            )
           )
+          unless on (job) time() - (last_over_time(cartwheel_cluster_backup_timestamp_seconds[1h]) > 0) <= 36 * 3600
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has no recent backup" }
       - alert: CartwheelScrubOverdue

@@ -41,7 +41,6 @@ pub struct MergedBackup {
     /// The manifest, if the backup is one folder from `backup create`.
     manifest: Option<Manifest>,
     now: WallTime,
-    copied: Option<CopyTimes>,
     /// Holds the converted copies of format 1 backups.
     _scratch: Vec<TempDir>,
 }
@@ -97,8 +96,6 @@ impl MergedBackup {
         if manifest.as_ref().is_some_and(|manifest| manifest.riak_defaults) {
             defaults.policy = Policy::OneValue;
         }
-        let copied = Manifest::read(&dirs[0])?
-            .map(|manifest| CopyTimes { began_ms: manifest.began_ms, ended_ms: None });
         let now = WallTime(now_ms() * 1_000);
         Ok(Self {
             cluster_name,
@@ -109,14 +106,14 @@ impl MergedBackup {
             damaged_records: 0,
             manifest: if dirs.len() == 1 { manifest } else { None },
             now,
-            copied,
             _scratch: scratch,
         })
     }
 
     /// Returns when the backup was copied, if it has a manifest.
     pub fn copied(&self) -> Option<CopyTimes> {
-        self.copied
+        let Manifest { began_ms, ended_ms, .. } = *self.manifest.as_ref()?;
+        Some(CopyTimes { began_ms, ended_ms })
     }
 
     pub fn props(&self) -> Vec<PropsLine> {

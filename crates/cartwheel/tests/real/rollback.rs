@@ -172,7 +172,7 @@ fn a_file_that_lacks_keys_deleted_in_the_window_is_too_recent() {
     let backup = path_in(&cluster, "after");
     for options in [&["--from-backup", &backup, "--bucket", "orders"][..], &[], &["--format", "jsonl"]] {
         let exported = run_json(node, &[&["export", &file], options].concat(), 0);
-        assert_eq!(exported["backup"]["began_ms"].is_u64(), options.contains(&"--from-backup"));
+        assert_eq!(exported["backup"]["ended_ms"].is_u64(), options.contains(&"--from-backup"));
         let counts = roll_back(&cluster, &file, [&since, &until], 0);
         assert!(counts["warnings"][0].as_str().unwrap().contains("--since"), "{counts}");
     }
