@@ -23,6 +23,13 @@ pub enum OpenError {
         path.display()
     )]
     Foreign { path: PathBuf, found: String },
+    #[error(
+        "a restore to {} has not finished; run `cartwheel restore` again, or, to start without that data, \
+         delete {}",
+        path.display(),
+        list(leftovers)
+    )]
+    UnfinishedRestore { path: PathBuf, leftovers: Vec<PathBuf> },
     #[error("the data in {} belongs to the cluster {found:?}; expected {expected:?}", path.display())]
     OtherCluster { path: PathBuf, expected: String, found: String },
     #[error("the data in {} belongs to the node {found:?}; expected {expected:?}", path.display())]
@@ -79,6 +86,11 @@ impl OpenError {
             }
         }
     }
+}
+
+fn list(paths: &[PathBuf]) -> String {
+    let paths: Vec<_> = paths.iter().map(|path| path.to_string_lossy()).collect();
+    paths.join(", ")
 }
 
 fn is_disk_error(path: &Path, error: &io::Error) -> bool {

@@ -23,7 +23,7 @@ use crate::lock::{DirectoryLock, LOCK_FILE};
 use crate::permissions::{create_private_directory, restrict_access};
 use crate::rebuild;
 use crate::repair::{Witnesses, check_and_repair};
-use crate::restore;
+use crate::restore::staging;
 use crate::scrub::ScrubSettings;
 use crate::sync::lock;
 use crate::upgrade::upgrade;
@@ -122,6 +122,7 @@ impl Store {
 
     pub(crate) fn set_aside_within(dir: &Path, timeout: Duration) -> io::Result<PathBuf> {
         let _lock = DirectoryLock::acquire_within(dir, timeout).map_err(io::Error::other)?;
+        staging::abandon(dir)?;
         let is_link = dir.components().as_path().is_symlink();
         if !is_link && let Ok(aside) = file_system::set_aside(dir, "old") {
             sync_directory(parent_of(&aside))?;
@@ -203,7 +204,7 @@ fn unless_damaged<T>(read: Result<Option<T>, OpenError>) -> Result<Option<T>, Op
     }
 }
 
-fn create_durably(dir: &Path) -> io::Result<()> {
+pub fn create_durably(dir: &Path) -> io::Result<()> {
     if dir.is_dir() {
         return Ok(());
     }
@@ -219,9 +220,10 @@ fn prepare(dir: &Path) -> Result<(), OpenError> {
     if dir.exists() && !dir.is_dir() {
         return Err(OpenError::NotADirectory { path: dir.to_owned() });
     }
+    Store::check_no_unfinished_restore(dir)?;
     create_durably(dir).map_err(OpenError::io("create", dir))?;
     let has_engine = engine::directory(dir).join(Keyspace::Records.name()).is_dir();
-    if Identity::path(dir).exists() || (has_engine && !dir.join(restore::PARTIAL).exists()) {
+    if Identity::path(dir).exists() || has_engine {
         return Ok(());
     }
     match data_files(dir).map_err(OpenError::io("list", dir))?.first() {

@@ -1,3 +1,6 @@
+pub mod staging;
+
+use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -10,16 +13,17 @@ use crate::boot::BootFile;
 use crate::cluster_file;
 use crate::engine;
 use crate::error::OpenError;
-use crate::file_system::{copy_file, move_entries, parent_of, remove_directory, sync_directory, with_suffix};
+use crate::file_system::{copy_file, move_entries, sync_directory};
 use crate::identity::Identity;
 use crate::lock::DirectoryLock;
 use crate::open::{Store, data_files};
 use crate::permissions::create_private_directory;
 use crate::upgrade::upgrade;
 
-pub const PARTIAL: &str = "restore.partial";
+/// The entries of a backup, apart from its identity file.
+const BACKUP_ENTRIES: [&str; 5] = ["boot", "cluster", "cluster.copy", "engine", "secured"];
 
-/// Why a restore failed. In every case, nothing has been added to the data directory.
+/// Why a restore failed. If it had begun to copy, the node does not start empty afterwards.
 #[derive(Debug, Error)]
 pub enum RestoreError {
     #[error("{}: not a backup: it has no identity file", path.display())]
@@ -33,7 +37,9 @@ pub enum RestoreError {
     Broken { path: PathBuf, reason: String },
     #[error(transparent)]
     Backup(#[from] OpenError),
-    #[error("{}: {source}", path.display())]
+    #[error("{}: a restore keeps its unfinished copy there; name the backup, or move it elsewhere", path.display())]
+    Staged { path: PathBuf },
+    #[error("{}: {source}; fix that, then run the restore again", path.display())]
     Io { path: PathBuf, source: io::Error },
 }
 
@@ -66,37 +72,94 @@ impl Store {
         identity.validate()?;
         let no_backup = || RestoreError::NoBackup { path: backup.to_owned() };
         let (owner, store) = Identity::read(backup)?.ok_or_else(no_backup)?;
-        if data_files(dir).is_ok_and(|names| names.iter().any(|name| name != PARTIAL)) {
-            return Err(match DirectoryLock::check_unused(dir) {
-                Ok(()) => RestoreError::Occupied { path: dir.to_owned() },
-                Err(_) => RestoreError::InUse { path: dir.to_owned() },
-            });
+        if is_staged(backup, dir) {
+            return Err(RestoreError::Staged { path: backup.to_owned() });
         }
-        // An existing directory may be a symlink or mount point, so the copy is made inside it. A node
-        // refuses to start there until the identity file, which is moved last, is in place.
-        let is_inside = dir.is_dir();
-        let partial = if is_inside { dir.join(PARTIAL) } else { with_suffix(dir, ".partial") };
+        let moved = moved_entries(backup, dir)?;
+
+        let partial = staging::path(dir);
         let failed = |source| RestoreError::Io { path: partial.clone(), source };
-        let prepared =
-            remove_directory(&partial).and_then(|()| copy(backup, &partial)).map_err(failed).and_then(|()| {
-                check_copy(&partial, &owner, store)
-                    .map_err(|source| RestoreError::broken(backup, &partial, &source))?;
-                if let Some(cluster) = cluster_file::read(&partial)? {
-                    cluster_file::write(&partial, &change(cluster)).map_err(failed)?;
-                }
-                if owner != *identity {
-                    change_owner(&partial, identity)?;
-                }
-                Ok(())
-            });
-        prepared.inspect_err(|_| drop(remove_directory(&partial)))?;
-        if !is_inside {
-            return fs::rename(&partial, dir).and_then(|()| sync_directory(parent_of(dir))).map_err(failed);
+        move_entries(dir, &partial, &moved).map_err(failed)?;
+        staging::reset(&partial, dir).map_err(failed)?;
+
+        if let Err(error) = prepare_copy(backup, &partial, (&owner, store), identity, change) {
+            // This only frees the space, so the first error matters more.
+            drop(staging::reset(&partial, dir));
+            return Err(error);
         }
-        let mut names = data_files(&partial).map_err(failed)?;
-        names.sort_by_key(|name| name == "identity");
-        move_entries(&partial, dir, &names).and_then(|()| remove_directory(&partial)).map_err(failed)
+        staging::commit(&partial, dir).map_err(failed)
     }
+
+    /// Fails if a restore to `dir` has begun, and `dir` has no data that a node could start with.
+    pub fn check_no_unfinished_restore(dir: &Path) -> Result<(), OpenError> {
+        if Identity::path(dir).exists() {
+            return Ok(());
+        }
+
+        let partial = if staging::inside(dir).exists() {
+            staging::inside(dir)
+        } else if staging::beside(dir).is_dir() && !engine::directory(dir).exists() {
+            staging::beside(dir)
+        } else {
+            return Ok(());
+        };
+
+        let mut leftovers = vec![partial];
+        for name in data_files(dir).unwrap_or_default() {
+            if BACKUP_ENTRIES.iter().any(|entry| name == *entry) {
+                leftovers.push(dir.join(name));
+            }
+        }
+        Err(OpenError::UnfinishedRestore { path: dir.to_owned(), leftovers })
+    }
+}
+
+/// Returns whether `backup` lies in a staging directory of `dir`, which a restore empties.
+fn is_staged(backup: &Path, dir: &Path) -> bool {
+    let Ok(backup) = fs::canonicalize(backup) else { return false };
+    let places = [staging::inside(dir), staging::beside(dir)];
+    places.iter().flat_map(fs::canonicalize).any(|place| backup.starts_with(place))
+}
+
+/// Returns the entries that an interrupted restore has moved to `dir`. Fails if `dir` contains anything else.
+fn moved_entries(backup: &Path, dir: &Path) -> Result<Vec<OsString>, RestoreError> {
+    let mut names = data_files(dir).unwrap_or_default();
+    names.retain(|name| name != staging::PARTIAL);
+    if !names.is_empty() && DirectoryLock::check_unused(dir).is_err() {
+        return Err(RestoreError::InUse { path: dir.to_owned() });
+    }
+
+    // The identity file is moved last.
+    let partial = staging::inside(dir);
+    let was_moving = Identity::path(&partial).exists();
+    for name in &names {
+        let is_of_backup = BACKUP_ENTRIES.iter().any(|entry| name == entry) || backup.join(name).exists();
+        if !was_moving || !is_of_backup || partial.join(name).exists() {
+            return Err(RestoreError::Occupied { path: dir.to_owned() });
+        }
+    }
+    Ok(names)
+}
+
+/// Copies `backup` to `partial`, verifies the copy, and adapts it to `identity`.
+fn prepare_copy(
+    backup: &Path,
+    partial: &Path,
+    (owner, store): (&Identity, StoreId),
+    identity: &Identity,
+    change: impl FnOnce(Cluster) -> Cluster,
+) -> Result<(), RestoreError> {
+    let failed = |source| RestoreError::Io { path: partial.to_owned(), source };
+    copy(backup, partial).map_err(failed)?;
+    check_copy(partial, owner, store).map_err(|source| RestoreError::broken(backup, partial, &source))?;
+
+    if let Some(cluster) = cluster_file::read(partial)? {
+        cluster_file::write(partial, &change(cluster)).map_err(failed)?;
+    }
+    if owner != identity {
+        change_owner(partial, identity)?;
+    }
+    Ok(())
 }
 
 /// Verifies the copy. A format 1 backup is upgraded first, which reads its journal.
@@ -120,6 +183,9 @@ fn change_owner(dir: &Path, identity: &Identity) -> Result<(), OpenError> {
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     create_private_directory(to)?;
     for name in data_files(from)? {
+        if name == staging::PARTIAL {
+            continue;
+        }
         let from = from.join(&name);
         let to = to.join(&name);
         if from.is_dir() {

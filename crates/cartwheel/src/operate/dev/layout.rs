@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Error, Result, anyhow, bail};
 use cartwheel_node::ConfigFile;
+use cartwheel_store::Store;
 
 use super::node::{Node, config_path, load};
 use super::tls;
@@ -40,6 +41,10 @@ pub fn prepare(dir: &Path, nodes: Option<u16>, http_port: Option<u16>, with_tls:
     if let Some(node) = nodes.iter().find(|node| node.is_running()) {
         let why = format!("{} is running; stop the nodes there first, or use another directory", node.name);
         return Err(refusal(dir, &why));
+    }
+    // The node would refuse by itself, but by then those that await their restore would have started empty.
+    for node in nodes.iter().filter(|node| node.config.exists()) {
+        Store::check_no_unfinished_restore(&load(&node.config)?.data)?;
     }
     // Otherwise another cluster's nodes would respond in place of those that cannot start.
     if let Some(address) = nodes.iter().flat_map(|node| [node.http, node.pb, node.peer]).find(is_in_use) {

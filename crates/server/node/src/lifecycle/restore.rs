@@ -62,8 +62,8 @@ pub enum NameMismatch {
     OtherOwner { owner: Identity, cluster: String, node: String },
 }
 
-/// Copies a backup into the node's data directory. The node must be stopped and have no data. On error,
-/// nothing is changed.
+/// Copies a backup into the node's data directory. The node must be stopped and have no data. After an error
+/// or a crash, it can be called again.
 pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Result<(), RestoreError> {
     if !backup.exists() {
         return Err(RestoreError::Missing {

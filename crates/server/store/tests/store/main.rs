@@ -15,6 +15,7 @@ mod kill;
 mod large_values;
 mod pages;
 mod reading;
+mod restores;
 mod stepped;
 mod support;
 mod tombstones;
