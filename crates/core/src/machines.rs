@@ -7,6 +7,7 @@ pub(crate) mod expire;
 pub(crate) mod failure_detector;
 pub(crate) mod gossip;
 pub(crate) mod hinted_handoff;
+pub(crate) mod inventory;
 pub(crate) mod ownership_handoff;
 pub(crate) mod reap;
 pub mod replica;

@@ -40,6 +40,7 @@ use crate::machines::expire::Sweeper;
 use crate::machines::failure_detector::FailureDetector;
 use crate::machines::gossip::Gossip;
 use crate::machines::hinted_handoff::HintDelivery;
+use crate::machines::inventory::InventoryKeeper;
 use crate::machines::ownership_handoff::OwnershipHandoff;
 use crate::machines::reap::Reaper;
 use crate::machines::replica::RecordRebuilder;
@@ -72,6 +73,8 @@ struct Machines {
     /// Anti-entropy: comparisons of Merkle trees with other homes.
     exchanges: Exchanges,
     handoff: OwnershipHandoff,
+    /// Tracks which of this node's copies are complete, if the settings ask for that.
+    inventory: Option<InventoryKeeper>,
     /// Deletes tombstones permanently, once all members agree.
     reaper: Reaper,
     /// Finds the values whose time to live has passed.
@@ -106,6 +109,7 @@ impl Node {
         let mut env = Env::new(config, boot, now);
         let seed = env.split_seed();
         let machines = Machines {
+            inventory: env.config.keeps_inventory.then(|| InventoryKeeper::new(env.config.node, &env.boot)),
             gets: Gets::default(),
             puts: Puts::default(),
             copy_checks: CopyChecks::default(),

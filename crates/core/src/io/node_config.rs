@@ -40,6 +40,9 @@ pub struct NodeConfig {
     /// [`Record::next_expiry`](crate::compat::record::Record::next_expiry). In such a store, shortening the
     /// retention affects only later tombstones.
     pub tombstone_retention: Option<Duration>,
+    /// Whether the node lists its complete copies of partitions in the cluster state, which reveals when all
+    /// copies of one are lost. Defaults to `false`.
+    pub keeps_inventory: bool,
     pub(crate) reap_limits: ReapLimits,
     pub(crate) read_repairs_per_million: u32,
 }
@@ -55,6 +58,7 @@ impl NodeConfig {
             announces_features: false,
             compares_clocks: false,
             tombstone_retention: None,
+            keeps_inventory: false,
             reap_limits: ReapLimits::default(),
             read_repairs_per_million: 1_000_000,
         }
@@ -101,6 +105,7 @@ impl From<Config> for NodeConfig {
             announces_features: true,
             compares_clocks,
             tombstone_retention: None,
+            keeps_inventory: false,
             reap_limits: ReapLimits::default(),
             read_repairs_per_million: 1_000_000,
         }

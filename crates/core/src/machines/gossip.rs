@@ -572,6 +572,12 @@ impl Gossip {
         self.greet(cx, node, cx.env.cluster_digest);
     }
 
+    /// Sends `node` the cluster state, and a digest that matches no state, so that it replies with its own.
+    pub fn swap_states(&self, cx: &mut Cx, node: NodeId) {
+        send_state(cx, node);
+        self.greet(cx, node, ClusterDigest::default());
+    }
+
     fn greet(&self, cx: &mut Cx, node: NodeId, digest: ClusterDigest) {
         let ready = cx.startup.is_serving();
         let is_lost = cx.env.cluster.is_lost(cx.me());

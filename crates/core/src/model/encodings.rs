@@ -10,11 +10,13 @@
 //! | what a member's release supports | a suffix of its address | [`address`] |
 //! | the time of a forwarded write, or of an expiry | the time of a context | [`context_time`] |
 //! | cluster-wide protocol state | entries among the drivers' metadata | [`metadata`] |
+//! | a member's complete copies | such an entry | [`inventory`] |
 //! | a rescued write of a former member | a hint for its sender | `io/message/rescued_write.rs` |
 //! | the retention timestamp of a tombstone | a dot, or a merge | [`stamp`] |
 
 pub mod address;
 pub mod attempt;
 pub mod context_time;
+pub(crate) mod inventory;
 pub mod metadata;
 pub mod stamp;

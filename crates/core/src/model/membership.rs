@@ -9,6 +9,7 @@ mod feature;
 mod generation;
 mod history;
 mod identity;
+pub(crate) mod inventory;
 #[cfg(test)]
 mod laws;
 pub(crate) mod member;

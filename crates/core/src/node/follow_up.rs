@@ -46,6 +46,10 @@ impl Machines {
             self.handoff.check_all(cx);
             cx.env.may_lack_hints = true;
         }
+        // This precedes the reports, which allow the old homes to give up their copies.
+        if let Some(inventory) = &mut self.inventory {
+            inventory.follow_up(cx, &mut self.gossip, &mut self.exchanges);
+        }
         // A node may only report partitions for a ring version that it has saved. A partition that no other
         // node holds can be complete before that, so its report waits.
         if !self.exchanges.schedule.received.is_empty() && cx.env.cluster.has_seen(cx.me(), self.ring) {

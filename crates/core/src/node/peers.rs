@@ -68,7 +68,13 @@ impl Machines {
     fn on_membership(&mut self, cx: &mut Cx, from: NodeId, message: MembershipMessage) {
         let known = Arc::clone(&cx.env.cluster);
         let was_compared = cx.startup.is_compared_with(cx.env, from);
+        let held = self.inventory.as_mut().and_then(|inventory| inventory.on_gossip(cx.env, from, &message));
         self.gossip.on_message(cx, from, message);
+        if let Some(question) = held
+            && cx.startup.is_serving()
+        {
+            self.on_anti_entropy(cx, from, question);
+        }
         if !was_compared && cx.startup.is_compared_with(cx.env, from) {
             self.gets.read_again_from(cx, from);
         }
@@ -105,6 +111,12 @@ impl Machines {
     }
 
     fn on_anti_entropy(&mut self, cx: &mut Cx, from: NodeId, message: AntiEntropyMessage) {
+        let admitted = match &mut self.inventory {
+            Some(inventory) => inventory.admit(cx.env, from, message),
+            None => Some(message),
+        };
+        let Some(message) = admitted else { return self.gossip.swap_states(cx, from) };
+
         match message {
             AntiEntropyMessage::Differ { op, nodes } => self.exchanges.on_differ(cx, from, op, &nodes),
             AntiEntropyMessage::KeysDiffer { op, keys } => self.exchanges.on_keys_differ(cx, from, op, keys),

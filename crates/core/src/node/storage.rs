@@ -41,6 +41,9 @@ impl Machines {
             // Peers remember this count, so that a disk that has lost commits is noticed after a restart.
             StorageCompletion::Holds { commits } => cx.startup.on_commits(&cx.env.boot, commits),
             StorageCompletion::Damaged { partitions, may_hold_reaped } => {
+                if let Some(inventory) = &mut self.inventory {
+                    inventory.on_damage(cx.env, &partitions);
+                }
                 if !cx.has(Flaw::GapsIgnored) {
                     self.exchanges.recover_partitions(cx, partitions);
                 }

@@ -11,7 +11,7 @@ use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
 use cartwheel_core::internal::{Event, Input, Message, Node, Outbox, Output, Record, StorageCompletion};
 use cartwheel_core::listing::{Entry, Listing, ListingError, ListingOp, ListingRequest, Part};
 use cartwheel_core::membership::{Cluster, Contact, LastBoot};
-use cartwheel_core::ring::{Ring, RingEpoch};
+use cartwheel_core::ring::{Partition, Ring, RingEpoch};
 use cartwheel_core::storage::{StorageError, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Siblings, Value};
@@ -67,6 +67,8 @@ pub struct TestCluster {
     /// This and the next setting apply to nodes started from now on.
     pub fallbacks_fill_reads: bool,
     pub announces_features: bool,
+    /// Nodes started with `false` behave like older releases, which do not list their complete copies.
+    pub keeps_inventory: bool,
     /// Nodes started with `None` neither sweep nor compare clocks.
     pub expiry_interval: Option<Duration>,
     pub tombstone_retention: Option<Duration>,
@@ -179,6 +181,7 @@ impl TestCluster {
             digest_reply_bytes_min: Some(1_000),
             fallbacks_fill_reads: true,
             announces_features: true,
+            keeps_inventory: true,
             expiry_interval: None,
             tombstone_retention: None,
             clock_leads: BTreeMap::new(),
@@ -266,6 +269,7 @@ impl TestCluster {
         config.fallbacks_fill_reads = self.fallbacks_fill_reads;
         config.tombstone_retention = self.tombstone_retention;
         config.announces_features = self.announces_features;
+        config.keeps_inventory = self.keeps_inventory;
         let started = Node::start(config, boot, self.clock(node), &mut outbox);
         self.nodes.insert(node, started);
         self.carry_out(node, &mut outbox);
@@ -306,6 +310,15 @@ impl TestCluster {
         self.start(node);
         let commits = self.disks[&node].len() as u64;
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
+        self.deliver_messages();
+    }
+
+    /// Restarts the node under a new store ID, with damage in one partition.
+    pub fn damage_partition(&mut self, node: u64, partition: Partition) {
+        *self.disks_lost.entry(node).or_default() += 1;
+        self.start(node);
+        let damage = StorageCompletion::Damaged { partitions: vec![partition], may_hold_reaped: false };
+        self.handle(node, Input::Storage(damage));
         self.deliver_messages();
     }
 

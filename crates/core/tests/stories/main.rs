@@ -11,6 +11,7 @@ mod leaving;
 mod listings;
 mod lone_founder;
 mod long_timeouts;
+mod lost_data;
 mod old_copies;
 mod outgrown_copies;
 mod props;

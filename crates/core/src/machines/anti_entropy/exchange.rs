@@ -83,6 +83,8 @@ pub(crate) struct Exchanges {
     pub keys_repaired: u64,
     /// The number of records stored by fetches since the node started.
     pub records_fetched: u64,
+    /// The partitions that were fetched from a complete copy, and are not in the inventory yet.
+    pub completed: Vec<Partition>,
 }
 
 #[derive(Debug)]
@@ -94,6 +96,8 @@ struct Exchange {
     peer: NodeId,
     partition: Partition,
     purpose: Purpose,
+    /// Whether this is a fetch, and the peer's copy was complete when it began.
+    has_complete_source: bool,
     /// The outstanding request to the peer. Only a reply to this request is accepted, and only once:
     /// mistaking a duplicate for the reply to a later request would make the exchange miss differences.
     open_question: Option<OpId>,
@@ -201,6 +205,14 @@ impl Exchanges {
         self.schedule_next(cx);
     }
 
+    /// Fetches `partition` from each of `peers`, without interrupting the running exchanges.
+    pub fn fetch_again(&mut self, cx: &mut Cx, partition: Partition, peers: &[NodeId]) {
+        for peer in peers {
+            self.schedule.fetch_again(partition, *peer);
+        }
+        self.schedule_next(cx);
+    }
+
     pub fn is_idle(&self) -> bool {
         self.running.is_empty() && self.schedule.fetches() == 0
     }
@@ -282,6 +294,8 @@ impl Exchanges {
             peer,
             partition,
             purpose,
+            has_complete_source: matches!(purpose, Purpose::Recover | Purpose::Receive)
+                && has_complete_copy(cx, peer, partition),
             open_question: None,
             is_incomplete,
             has_awaited_sync: false,
@@ -544,6 +558,11 @@ impl Exchanges {
             assert!(exchange.repairs.reads.is_empty(), "a fetch ends before its records have arrived");
             assert_eq!(exchange.repairs.merges_in_flight, 0, "a fetch ends before its records are durable");
             self.schedule.finish_fetch(cx, exchange.partition, exchange.peer, exchange.purpose);
+
+            // The peer may have lost its disk since the first question.
+            if exchange.has_complete_source && has_complete_copy(cx, exchange.peer, exchange.partition) {
+                self.completed.push(exchange.partition);
+            }
         }
         self.schedule_next(cx);
     }
@@ -593,4 +612,8 @@ impl Exchanges {
             exchange.check_invariants(*op, node);
         }
     }
+}
+
+fn has_complete_copy(cx: &Cx, peer: NodeId, partition: Partition) -> bool {
+    cx.env.config.keeps_inventory && cx.env.cluster.complete_copies(peer).contains(&partition)
 }

@@ -119,6 +119,16 @@ impl Schedule {
         }
     }
 
+    /// Schedules a fetch during which this node keeps counting towards quorums.
+    pub fn fetch_again(&mut self, partition: Partition, peer: NodeId) {
+        self.fetches.push_back(Fetch { partition, peer, purpose: Purpose::Recover });
+    }
+
+    /// Returns the partitions that this node has yet to fetch from some peer.
+    pub fn open_partitions(&self) -> BTreeSet<Partition> {
+        self.fetches.iter().map(|fetch| fetch.partition).collect()
+    }
+
     pub fn fetches(&self) -> usize {
         self.fetches.len()
     }

@@ -18,7 +18,7 @@ const IMPORTS_ENTRY: &[u8] = b"cluster-imports";
 /// Followed by the hash of a bucket.
 const COMPETING_HOMES_PREFIX: [u8; 8] = *b"cluster#";
 /// Followed by the ID of a store.
-const BOOT_LOG_PREFIX: [u8; 8] = *b"cluster@";
+pub(super) const BOOT_LOG_PREFIX: [u8; 8] = *b"cluster@";
 /// Followed by the ID of a member.
 const STAYS_PREFIX: [u8; 8] = *b"cluster=";
 

@@ -15,8 +15,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::cluster::Cluster;
+use super::inventory::Copies;
 use super::member::{Contact, LastBoot, Member};
 use super::register::Register;
+use crate::model::encodings::inventory::Author;
 use crate::model::id::NodeId;
 
 impl Cluster {
@@ -32,6 +34,11 @@ impl Cluster {
         };
         let mut restored = Self { members: self.members.iter().map(forget).collect(), ..self.clone() };
         restored.record_restore();
+
+        // A backup has the node's data, whichever other stores the cluster comes to know.
+        if self.listed_copies(node) == Copies::FirstDisk {
+            restored.remove_inventory(Author::Member, node);
+        }
         restored
     }
 

@@ -250,7 +250,7 @@ impl Cluster {
         (all, done)
     }
 
-    fn has_received(&self, node: NodeId, partition: Partition) -> bool {
+    pub(super) fn has_received(&self, node: NodeId, partition: Partition) -> bool {
         self.members.get(&node).is_some_and(|member| {
             member.progress.seen == self.ring.version() && member.progress.received.contains(&partition)
         })

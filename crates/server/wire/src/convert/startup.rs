@@ -71,6 +71,7 @@ impl From<&NodeConfig> for proto::Config {
             tombstone_retention: config.tombstone_retention.map(to_nanos),
             announces_features: config.announces_features,
             compares_clocks: config.compares_clocks,
+            keeps_inventory: config.keeps_inventory,
             repairs_off: encode_repairs(config.healing),
             hedge_after: match config.read_policy {
                 ReadPolicy::Hedged { after } => Some(after.map_or(0, |after| after.as_nanos() as u64)),
@@ -133,6 +134,7 @@ impl TryFrom<proto::Config> for NodeConfig {
         decoded.tombstone_retention = config.tombstone_retention.map(Duration::from_nanos);
         decoded.announces_features = config.announces_features;
         decoded.compares_clocks = config.compares_clocks;
+        decoded.keeps_inventory = config.keeps_inventory;
         Ok(decoded)
     }
 }

@@ -683,6 +683,7 @@ fn node_config(g: &mut Gen) -> NodeConfig {
     config.storage_wait_max = option(g, span);
     config.tombstone_retention = option(g, span);
     config.announces_features = any(g);
+    config.keeps_inventory = any(g);
     config.compares_clocks = any(g);
     config
 }

@@ -98,6 +98,8 @@ pub struct Config {
     pub tombstone_retention: ::core::option::Option<u64>,
     #[prost(uint64, tag = "51")]
     pub founding_wait: u64,
+    #[prost(bool, tag = "52")]
+    pub keeps_inventory: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeShare {
