@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use cartwheel_node::{
-    AdminAnswer, BackupReport, BackupRequest, CancelRequest, ChangeKind, ChangeReport, CommitRequest,
-    RaiseRequest,
+    AcceptedLoss, AdminAnswer, BackupReport, BackupRequest, CancelRequest, ChangeKind, ChangeReport,
+    CommitRequest, RaiseRequest,
 };
 
 use crate::common::client::Client;
@@ -129,6 +129,10 @@ enum Command {
     },
     /// Discard the staged changes.
     Clear,
+    /// Accept that partitions have lost data, which clears the `data_lost` health check.
+    ///
+    /// Changes no keys: what these partitions hold now counts as complete. A later loss is reported again.
+    AcceptLoss,
     /// Show data transfers between nodes: size, rate, time left, and what they are waiting for.
     Transfers {
         /// Keep watching until all transfers have finished.
@@ -194,6 +198,7 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
         Command::Status => return status::run(&client, json).await,
         Command::Ready => return print_result(json, &client.ready().await?, Clone::clone),
         Command::OkToStop(args) => return ok_to_stop::run(&client, args, json).await,
+        Command::AcceptLoss => return accept_loss(&client, json).await,
         Command::Scrub => return upkeep::scrub(&client, json).await,
         Command::Compact => return upkeep::compact(&client, json).await,
         Command::Ring => return print_result(json, &client.cluster().await?, show::ring),
@@ -277,6 +282,15 @@ async fn commit(client: &Client, json: bool, expected: Option<String>, force: bo
     let request = CommitRequest { plan: Some(plan.plan), force };
     let response: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
     print_result(json, &response, |_| format!("committed; {}", how_to_watch(client)))
+}
+
+async fn accept_loss(client: &Client, json: bool) -> Result<ExitCode> {
+    let accepted: AcceptedLoss =
+        client.post("/cartwheel/cluster/accept-loss", &AcceptedLoss::default()).await?;
+    print_result(json, &accepted, |accepted| match accepted.partitions.as_ref().map_or(0, Vec::len) {
+        0 => "no loss is known, so there is nothing to accept".to_owned(),
+        count => format!("accepted the loss in {}; no keys were changed", counted(count, "partition")),
+    })
 }
 
 fn how_to_watch(client: &Client) -> String {

@@ -34,6 +34,7 @@ mod late_forward;
 mod limits;
 mod listings;
 mod log;
+mod lost_data;
 mod membership;
 mod monitoring;
 mod object;

@@ -332,6 +332,7 @@ impl ConfigFile {
         // The defaults of `reap_after` and `storage_wait_max` depend on this timeout.
         core.request_timeout = self.request_timeout_ms.map_or(core.request_timeout, Duration::from_millis);
         let mut core = NodeConfig::for_production(core);
+        core.keeps_inventory = true;
         core.tombstone_retention.take_if(|_| self.reap_after_ms.is_some());
         core.siblings_bytes_max = core.siblings_bytes_max.max(Some(self.bytes_of_two_siblings()));
         self.copy_to(&mut core);

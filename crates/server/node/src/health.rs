@@ -35,10 +35,11 @@ pub(crate) enum Check {
     CertificateExpiring,
     ReloadFailed,
     SettingsDiffer,
+    DataLost,
 }
 
 impl Check {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::NotServing,
         Self::NoQuorum,
         Self::DiskHung,
@@ -51,6 +52,7 @@ impl Check {
         Self::CertificateExpiring,
         Self::ReloadFailed,
         Self::SettingsDiffer,
+        Self::DataLost,
     ];
 
     fn name(self) -> &'static str {
@@ -67,6 +69,7 @@ impl Check {
             Self::CertificateExpiring => "certificate_expiring",
             Self::ReloadFailed => "reload_failed",
             Self::SettingsDiffer => "settings_differ",
+            Self::DataLost => "data_lost",
         }
     }
 }
@@ -107,6 +110,11 @@ impl CheckReport {
     /// Returns whether a node that fails this check may not come back after a stop.
     pub fn affects_restart(&self) -> bool {
         self.name == Check::ReloadFailed.name()
+    }
+
+    /// Returns whether this check concerns the whole cluster, so that all members fail it alike.
+    pub fn is_cluster_wide(&self) -> bool {
+        self.name == Check::DataLost.name()
     }
 
     /// Describes the failure of this check on `node` in one line.

@@ -34,8 +34,9 @@ mod tls;
 pub use admin::backups;
 pub use admin::capacity;
 pub use admin::cluster::{
-    AdminAnswer, AdminError, BalanceReport, CancelRequest, ChangeKind, ChangeReport, ClusterReport,
-    CommitRequest, MemberReport, MoveReport, PlanReport, RaiseRequest, RingReport, TransferReport,
+    AcceptedLoss, AdminAnswer, AdminError, BalanceReport, CancelRequest, ChangeKind, ChangeReport,
+    ClusterReport, CommitRequest, MemberReport, MoveReport, PlanReport, RaiseRequest, RingReport,
+    TransferReport,
 };
 pub use admin::data;
 pub use admin::disk::{DiskReport, RoundReport, Rounds};

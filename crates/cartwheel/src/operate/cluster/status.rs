@@ -75,16 +75,26 @@ impl ClusterStatus {
         }
     }
 
-    /// Returns a line for each failed check, and for each member whose health is unknown.
+    /// Returns a line for each failed check, and for each member whose health is unknown. A loss of data gets
+    /// one line for all members.
     pub fn health_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
+        let loss = self.cluster.loss();
+        if let Some(loss) = &loss {
+            lines.push(format!("data_lost: {loss}"));
+        }
+
         for (name, health) in &self.health {
             match health {
                 MemberHealth::Unknown { error } => {
                     lines.push(format!("health of {name} is unknown: {error}"));
                 }
                 MemberHealth::Known(health) => {
-                    lines.extend(health.failed().map(|check| check.describe(name)));
+                    for check in health.failed() {
+                        if loss.is_none() || !check.is_cluster_wide() {
+                            lines.push(check.describe(name));
+                        }
+                    }
                 }
             }
         }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::admin::capacity::{Holding, SpaceReport};
+use crate::health::verdict::describe_loss;
 use crate::peers::contact::Addresses;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +31,10 @@ pub struct ClusterReport {
     pub staged: Vec<ChangeReport>,
     /// The progress of partition transfers in the current ring change.
     pub transfers: TransferReport,
+    /// The partitions of which no home has a complete copy, until an operator accepts that. `None` if the node
+    /// is not serving, or runs an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_partitions: Option<Vec<u32>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -203,6 +208,16 @@ pub struct CancelRequest {
     pub dead: Vec<String>,
 }
 
+/// The request to accept a loss of data, and its response.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AcceptedLoss {
+    /// The lost partitions. A request accepts exactly these or nothing, or with `None` whichever are lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partitions: Option<Vec<u32>>,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdminAnswer {
     pub staged: Vec<ChangeReport>,
@@ -259,6 +274,11 @@ impl Names<'_> {
 }
 
 impl ClusterReport {
+    /// Returns the message of the `data_lost` check, if partitions are lost.
+    pub fn loss(&self) -> Option<String> {
+        describe_loss(self.lost_partitions.as_ref()?.len(), self.ring.owners.len())
+    }
+
     pub(crate) fn of(cluster_name: &str, reporter: &Node) -> Self {
         let status = reporter.status();
         let cluster = status.cluster();
@@ -306,8 +326,13 @@ impl ClusterReport {
             members,
             staged: changes(cluster, &cluster.staged.value),
             transfers: TransferReport { all, done },
+            lost_partitions: status.serves().then(|| lost_partitions(cluster)),
         }
     }
+}
+
+pub(crate) fn lost_partitions(cluster: &Cluster) -> Vec<u32> {
+    cluster.lost_partitions().into_iter().map(|partition| partition.0).collect()
 }
 
 fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {

@@ -53,6 +53,10 @@ pub(crate) struct NodeFacts {
     pub partitions_recovering: usize,
     /// The number of exchanges still needed to fetch the node's missing data.
     pub fetches: usize,
+    /// The number of partitions in the ring.
+    pub partitions: usize,
+    /// The number of partitions of which no home has a complete copy.
+    pub partitions_lost: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -131,10 +135,12 @@ pub(super) fn verdict(check: Check, facts: &Facts) -> Outcome {
         (Check::CertificateExpiring, _) => fail_if_any(&files.expiring),
         (Check::ReloadFailed, _) => fail_if_any(&files.not_reloaded),
         (Check::SettingsDiffer, Some(node)) => settings_differ(&node.peers),
+        (Check::DataLost, Some(node)) => data_lost(node),
     }
 }
 
 const NO_ANSWER: &str = "the node's main task is not responding";
+const NOT_SERVING: Outcome = Outcome::Unknown("the node is not serving requests");
 const NOT_PROBED: Outcome = Outcome::Unknown("no disk probe has finished yet");
 const NO_SIZE: Outcome = Outcome::Unknown("the free space is not known");
 
@@ -197,7 +203,7 @@ fn mebibytes(bytes: u64) -> String {
 /// Any member counts, because fallbacks stand in for homes.
 fn no_quorum(node: &NodeFacts) -> Outcome {
     if node.not_serving.is_some() {
-        return Outcome::Unknown("the node is not serving requests");
+        return NOT_SERVING;
     }
     let unreachable = node.peers.iter().filter(|peer| !peer.is_reachable);
     let unreachable: Vec<&str> = unreachable.map(|peer| peer.name.as_str()).collect();
@@ -247,6 +253,25 @@ fn catching_up(node: &NodeFacts) -> Outcome {
     } else {
         Outcome::Passed
     }
+}
+
+fn data_lost(node: &NodeFacts) -> Outcome {
+    if node.not_serving.is_some() {
+        return NOT_SERVING;
+    }
+    describe_loss(node.partitions_lost, node.partitions).map_or(Outcome::Passed, Outcome::Failed)
+}
+
+/// Returns what an operator must know if any of the ring's `partitions` are `lost`.
+pub(crate) fn describe_loss(lost: usize, partitions: usize) -> Option<String> {
+    if lost == 0 {
+        return None;
+    }
+    Some(format!(
+        "keys may be missing from {lost} of {partitions} partitions, because all their homes started empty, \
+         were damaged or were removed; bring the keys back from a backup or give them up, then run \
+         `cartwheel cluster accept-loss`"
+    ))
 }
 
 /// Both sides of a difference fail, because the majority need not be right.

@@ -10,6 +10,7 @@
 //! | `POST cluster/clear` | discards the staged changes |
 //! | `POST cluster/commit` | commits the staged changes ([`CommitRequest`](crate::CommitRequest)), and responds when the commit is on disk: [`AdminAnswer`](crate::AdminAnswer) |
 //! | `POST cluster/raise-n`, `POST cluster/cancel` | stages a higher N ([`RaiseRequest`]), or cancels the current change ([`CancelRequest`](crate::CancelRequest)) |
+//! | `POST cluster/accept-loss` | accepts that partitions have lost data: [`AcceptedLoss`] |
 //! | `POST backup` | copies this node's data to its `backups` directory ([`BackupRequest`](crate::BackupRequest)): [`BackupReport`](crate::BackupReport) |
 //! | `GET backups`, `POST backups/prune`, `POST backups/record`, `GET cluster/backups` | see [`backups`](crate::backups) |
 //! | `POST scrub`, `POST compact` | starts verifying all of this node's files, or reclaiming the space of deleted values: [`RoundReport`] |
@@ -36,7 +37,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::body::{BufferedBody, RequestBody};
 use super::{Response, pages};
-use crate::admin::cluster::{AdminError, RaiseRequest};
+use crate::admin::cluster::{AcceptedLoss, AdminError, RaiseRequest};
 use crate::admin::disk::RoundReport;
 use crate::admin::report::PartitionReport;
 use crate::clients::api::{BodyLimits, ClientApi};
@@ -57,6 +58,7 @@ pub(crate) static ROUTES: &[(&str, &str)] = &[
     ("POST", "cluster/commit"),
     ("POST", "cluster/raise-n"),
     ("POST", "cluster/cancel"),
+    ("POST", "cluster/accept-loss"),
     ("POST", "backup"),
     ("GET", "backups"),
     ("POST", "backups/prune"),
@@ -115,6 +117,7 @@ impl ClientApi {
             ("POST", "cluster/cancel") => {
                 json(&self.change(OperatorOp::Cancel(parse(bodies, head, body).await?)).await?)
             }
+            ("POST", "cluster/accept-loss") => self.accept_loss(parse(bodies, head, body).await?).await,
             ("POST", "backup") => self.back_up(parse(bodies, head, body).await?, head.uri.query()).await,
             ("GET", "backups") => self.list_backups().await,
             ("POST", "backups/prune") => self.prune_backups(parse(bodies, head, body).await?).await,
@@ -138,6 +141,20 @@ impl ClientApi {
             ("GET", "partitions") => self.partitions().await,
             _ => Err(no_such_page(path)),
         }
+    }
+
+    async fn accept_loss(&self, request: AcceptedLoss) -> Result<Response, AdminError> {
+        let mut partitions = match request.partitions {
+            Some(partitions) => partitions,
+            None => self.send_request(NodeRequest::Cluster).await?.lost_partitions.unwrap_or_default(),
+        };
+        partitions.sort_unstable();
+
+        self.change(OperatorOp::AcceptLoss(partitions.clone())).await?;
+        if !partitions.is_empty() {
+            tracing::warn!(?partitions, "an operator has accepted the loss of data");
+        }
+        json(&AcceptedLoss { partitions: Some(partitions) })
     }
 
     /// Acquires the permit for a full scan of the store. The scanning thread must hold it, because the scan

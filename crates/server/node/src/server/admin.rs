@@ -1,11 +1,12 @@
 use cartwheel_core::internal::Input;
-use cartwheel_core::membership::PlanError;
+use cartwheel_core::membership::{Cluster, PlanError};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
 use tokio::sync::oneshot;
 
 use super::Server;
 use crate::admin::cluster::{
-    AdminAnswer, AdminError, CancelRequest, ChangeReport, CommitRequest, fingerprint, refusal,
+    AdminAnswer, AdminError, CancelRequest, ChangeReport, CommitRequest, fingerprint, lost_partitions,
+    refusal,
 };
 use crate::security::{self, SecurityRequest};
 
@@ -22,6 +23,8 @@ pub(crate) enum OperatorOp {
     Stage(ChangeReport),
     Commit(CommitRequest),
     Cancel(CancelRequest),
+    /// Accepts the loss of exactly these partitions.
+    AcceptLoss(Vec<u32>),
     Security(SecurityRequest),
 }
 
@@ -67,7 +70,9 @@ impl Server {
                 (AdminOp::SetMetadata { changes }, None)
             }
             // Let the core report why a node that is not serving cannot do these.
-            OperatorOp::Commit(_) | OperatorOp::Cancel(_) if !status.serves() => (AdminOp::Plan, None),
+            OperatorOp::Commit(_) | OperatorOp::Cancel(_) | OperatorOp::AcceptLoss(_) if !status.serves() => {
+                (AdminOp::Plan, None)
+            }
             OperatorOp::Commit(CommitRequest { plan: shown, force }) => {
                 let refused = |error: PlanError| refusal(cluster, &error, None);
                 let plan = cluster.plan().map_err(refused)?;
@@ -77,6 +82,7 @@ impl Server {
                 self.check_commit(&plan, force)?;
                 (AdminOp::Commit { shown: Some(plan) }, None)
             }
+            OperatorOp::AcceptLoss(partitions) => (accept_loss(cluster, &partitions)?, None),
             OperatorOp::Cancel(CancelRequest { dead }) => {
                 let ids: Vec<_> = dead.iter().map(|name| cluster.member_id(name)).collect();
                 if let Some((name, _)) =
@@ -107,4 +113,17 @@ impl Server {
         });
         drop(answer.send(response));
     }
+}
+
+fn accept_loss(cluster: &Cluster, partitions: &[u32]) -> Result<AdminOp, AdminError> {
+    if lost_partitions(cluster) != partitions {
+        let message = "the lost partitions have changed; review them with `cartwheel cluster status`";
+        return Err(AdminError::new("changed", message));
+    }
+
+    let Some(changes) = cluster.acceptance_of_loss() else {
+        let message = "some lost partitions have no living home yet; try again after the membership change";
+        return Err(AdminError::new("moving", message));
+    };
+    Ok(AdminOp::SetMetadata { changes })
 }

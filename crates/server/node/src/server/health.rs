@@ -36,6 +36,8 @@ impl Server {
             store_failures,
             partitions_recovering: status.recovering(),
             fetches: status.fetches(),
+            partitions: status.cluster().ring.partitions() as usize,
+            partitions_lost: status.cluster().lost_partitions().len(),
         }
     }
 
