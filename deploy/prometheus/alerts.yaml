@@ -79,7 +79,7 @@ groups:
       - alert: CartwheelBackupOverdue
         # A node reports 0 until its first backup, for which it gets a day. Without `for`, no outage of a node
         # or of Prometheus can postpone the alert. A usable backup of the cluster also covers a member that it
-        # lacks. If you scrape several clusters, add the label that tells them apart to `on (job)`.
+        # lacks.
         expr: >
           (
             time() - (last_over_time(cartwheel_backup_timestamp_seconds[1h]) > 0) > 36 * 3600
@@ -89,7 +89,11 @@ groups:
               and last_over_time(cartwheel_backup_timestamp_seconds[1d] offset 1d)
             )
           )
-          unless on (job) time() - (last_over_time(cartwheel_cluster_backup_timestamp_seconds[1h]) > 0) <= 36 * 3600
+          unless on (instance) (
+            last_over_time(cartwheel_cluster_backup_timestamp_seconds[1h])
+            and on (cluster_name)
+            time() - (last_over_time(cartwheel_cluster_backup_timestamp_seconds[1h]) > 0) <= 36 * 3600
+          )
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has no recent backup" }
       - alert: CartwheelScrubOverdue

@@ -47,15 +47,18 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="CartwheelBackupOverdue",alertstate="firing"})
         eval_time: 2d
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
-  # A member was down during the last backup. That is fine as long as the backup is recent.
+  # A recent backup covers a member that was down, but not another cluster.
   - interval: 30m
     input_series:
-      - { series: 'cartwheel_backup_timestamp_seconds{job="cartwheel",instance="was-down"}', values: 1x144 }
-      - { series: 'cartwheel_cluster_backup_timestamp_seconds{job="cartwheel",instance="was-up"}', values: 86400x144 }
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="was-down"}', values: 1x144 }
+      - { series: 'cartwheel_backup_timestamp_seconds{instance="other"}', values: 1x144 }
+      - { series: 'cartwheel_cluster_backup_timestamp_seconds{cluster_name="a",instance="was-up"}', values: 86400x144 }
+      - { series: 'cartwheel_cluster_backup_timestamp_seconds{cluster_name="a",instance="was-down"}', values: 1x144 }
+      - { series: 'cartwheel_cluster_backup_timestamp_seconds{cluster_name="b",instance="other"}', values: 1x144 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="CartwheelBackupOverdue",alertstate="firing"})
         eval_time: 2d
-        exp_samples: []
+        exp_samples: [{ labels: '{instance="other"}', value: 1 }]
       - expr: count by (instance) (ALERTS{alertname="CartwheelBackupOverdue",alertstate="firing"})
         eval_time: 3d
-        exp_samples: [{ labels: '{instance="was-down"}', value: 1 }]
+        exp_samples: [{ labels: '{instance="other"}', value: 1 }, { labels: '{instance="was-down"}', value: 1 }]

@@ -38,7 +38,7 @@ pub enum Command {
     /// any data. A backup with missing or damaged files is rejected.
     ///
     /// You do not need a backup to recover a single node of a running cluster: start it with an empty disk
-    /// and it fetches its data from the other nodes.
+    /// and it fetches its data from the other nodes. Any writes that only it had are then lost.
     #[command(after_help = restore::WHOLE_CLUSTER)]
     Restore(restore::Args),
     /// Merge records from a quarantined directory back into a node's data.

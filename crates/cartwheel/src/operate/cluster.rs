@@ -18,8 +18,9 @@ use cartwheel_node::{
     CommitRequest, RaiseRequest,
 };
 
+use crate::common::advice::next_command;
 use crate::common::client::Client;
-use crate::common::output::{CommandResult, counted, print_line, print_progress, print_result, quoted};
+use crate::common::output::{CommandResult, counted, print_line, print_progress, print_result};
 use crate::common::survey::survey;
 use crate::common::{access, client};
 
@@ -79,11 +80,11 @@ enum Command {
         /// Name of the replacement node.
         with: String,
         /// Declare the member dead: do not wait for it, and never accept its data again. The replacement
-        /// fetches the data from the other members.
+        /// fetches the data from the other members, so any writes that only the dead one has are lost.
         #[arg(long)]
         dead: bool,
     },
-    /// Stage the permanent removal of a dead member.
+    /// Stage the permanent removal of a dead member. Any writes that only it has are lost.
     ///
     /// Its partitions are reassigned to the other members, and its data is never accepted again.
     Remove {
@@ -239,7 +240,7 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
         Command::Cancel { dead } => {
             let response: AdminAnswer =
                 client.post("/cartwheel/cluster/cancel", &CancelRequest { dead }).await?;
-            return print_result(json, &response, |_| format!("cancelled; {}", how_to_watch(&client)));
+            return print_result(json, &response, |_| format!("cancelled; {}", how_to_watch()));
         }
         Command::Clear => {
             let response: AdminAnswer = client.post("/cartwheel/cluster/clear", &()).await?;
@@ -281,7 +282,7 @@ async fn commit(client: &Client, json: bool, expected: Option<String>, force: bo
     }
     let request = CommitRequest { plan: Some(plan.plan), force };
     let response: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
-    print_result(json, &response, |_| format!("committed; {}", how_to_watch(client)))
+    print_result(json, &response, |_| format!("committed; {}", how_to_watch()))
 }
 
 async fn accept_loss(client: &Client, json: bool) -> Result<ExitCode> {
@@ -293,9 +294,6 @@ async fn accept_loss(client: &Client, json: bool) -> Result<ExitCode> {
     })
 }
 
-fn how_to_watch(client: &Client) -> String {
-    format!(
-        "to follow the progress: cartwheel cluster transfers --watch --node {}",
-        quoted(client.to_string())
-    )
+fn how_to_watch() -> String {
+    format!("to follow the progress: {}", next_command("cluster transfers --watch"))
 }

@@ -135,6 +135,7 @@ fn a_backup_that_lacks_a_member_is_usable_and_never_changes() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_member_that_restarts_is_copied_late_and_two_restart_the_backup() {
     let mut cluster = filled(3);
     let before = contents(&cluster.nodes[0]);
@@ -155,6 +156,7 @@ fn a_member_that_restarts_is_copied_late_and_two_restart_the_backup() {
 }
 
 #[test]
+#[ignore = "second tier: slow"]
 fn a_ring_change_that_begins_during_a_backup_restarts_it() {
     let cluster = filled(4);
     let before = contents(&cluster.nodes[0]);

@@ -169,7 +169,6 @@ fn assert_removed_member_is_refused(cluster: &mut Cluster) {
     assert_eq!(refused.status.code(), Some(1));
     let again = cluster.nodes[0].cluster_command(&["join", "n2"]);
     let why = String::from_utf8_lossy(&again.stderr).into_owned();
-    let expected =
-        "n2 is removed; it must be joining; restart the node, with an empty data directory if it was removed";
+    let expected = "n2 is removed; it must be joining; restart the node, and it will ask to join again";
     assert!(why.contains(expected), "{why}");
 }

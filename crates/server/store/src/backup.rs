@@ -34,7 +34,7 @@ use crate::sync::lock;
 /// The suffix of an incomplete backup.
 const PARTIAL: &str = ".partial";
 /// The files in a data directory besides the engine. Only the first two always exist.
-const FILES: [&str; 5] = ["identity", "boot", "secured", "cluster", "cluster.copy"];
+pub const FILES: [&str; 5] = ["identity", "boot", "secured", "cluster", "cluster.copy"];
 /// How many bytes a backup copies between checks that it may continue. A single record can be larger.
 const CHECK_INTERVAL_BYTES: usize = 1 << 20;
 

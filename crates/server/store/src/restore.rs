@@ -1,6 +1,6 @@
 pub mod staging;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,6 +9,7 @@ use cartwheel_core::id::StoreId;
 use cartwheel_core::membership::Cluster;
 use thiserror::Error;
 
+use crate::backup::FILES;
 use crate::boot::BootFile;
 use crate::cluster_file;
 use crate::engine;
@@ -20,9 +21,6 @@ use crate::open::{Store, data_files};
 use crate::permissions::create_private_directory;
 use crate::upgrade::upgrade;
 
-/// The entries of a backup, apart from its identity file.
-const BACKUP_ENTRIES: [&str; 5] = ["boot", "cluster", "cluster.copy", "engine", "secured"];
-
 /// Why a restore failed. If it had begun to copy, the node does not start empty afterwards.
 #[derive(Debug, Error)]
 pub enum RestoreError {
@@ -33,7 +31,7 @@ pub enum RestoreError {
     #[error("{}: it already contains data, and its node is running; stop the node, then move the data \
              away", path.display())]
     InUse { path: PathBuf },
-    #[error("{} cannot be restored: {reason}; copy it again, or use another backup", path.display())]
+    #[error("{} cannot be restored: {reason}; use another copy of it, or another backup", path.display())]
     Broken { path: PathBuf, reason: String },
     #[error(transparent)]
     Backup(#[from] OpenError),
@@ -52,12 +50,16 @@ impl RestoreError {
 }
 
 impl Store {
-    /// Checks that `dir` has no data, for a node that the backup of its cluster lacks.
+    /// Lets a node that the backup of its cluster lacks start empty. Fails if `dir` has data, and clears
+    /// the remains of an interrupted restore.
     pub fn restore_as_empty(dir: &Path) -> Result<(), RestoreError> {
-        if data_files(dir).is_ok_and(|names| !names.is_empty()) {
-            return Err(RestoreError::Occupied { path: dir.to_owned() });
-        }
-        Ok(())
+        let moved = moved_entries(&staging::inside(dir), dir)?;
+
+        let partial = staging::path(dir);
+        let failed = |source| RestoreError::Io { path: partial.clone(), source };
+        move_entries(dir, &partial, &moved).map_err(failed)?;
+        staging::reset(&partial, dir).map_err(failed)?;
+        fs::remove_dir(&partial).map_err(failed)
     }
 
     /// Copies a backup to the data directory `dir`, which must be missing or empty, and makes `identity` its
@@ -106,12 +108,16 @@ impl Store {
 
         let mut leftovers = vec![partial];
         for name in data_files(dir).unwrap_or_default() {
-            if BACKUP_ENTRIES.iter().any(|entry| name == *entry) {
+            if is_backup_entry(&name) {
                 leftovers.push(dir.join(name));
             }
         }
         Err(OpenError::UnfinishedRestore { path: dir.to_owned(), leftovers })
     }
+}
+
+fn is_backup_entry(name: &OsStr) -> bool {
+    name == "engine" || FILES.iter().any(|file| name == *file)
 }
 
 /// Returns whether `backup` lies in a staging directory of `dir`, which a restore empties.
@@ -133,7 +139,7 @@ fn moved_entries(backup: &Path, dir: &Path) -> Result<Vec<OsString>, RestoreErro
     let partial = staging::inside(dir);
     let was_moving = Identity::path(&partial).exists();
     for name in &names {
-        let is_of_backup = BACKUP_ENTRIES.iter().any(|entry| name == entry) || backup.join(name).exists();
+        let is_of_backup = is_backup_entry(name) || backup.join(name).exists();
         if !was_moving || !is_of_backup || partial.join(name).exists() {
             return Err(RestoreError::Occupied { path: dir.to_owned() });
         }

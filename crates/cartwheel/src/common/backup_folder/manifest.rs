@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::{Redundancy, member_folder};
 use crate::common::duration::{date, now_ms};
 use crate::common::files::cannot_write;
-use crate::common::output::shell_path;
+use crate::common::output::{counted, shell_path};
 
 pub const MANIFEST: &str = "backup.json";
 pub const FORMAT: u32 = 1;
@@ -41,6 +41,9 @@ pub struct Manifest {
     pub unfinished: bool,
     #[serde(default)]
     pub redundancy: Option<Redundancy>,
+    /// The number of partitions that had lost data, which no operator had accepted yet.
+    #[serde(default)]
+    pub lost_partitions: usize,
     pub members: BTreeMap<String, Member>,
 }
 
@@ -154,6 +157,15 @@ impl Manifest {
 
     /// Says which writes a usable backup may lack, and why. Returns `None` if it has all of them.
     pub fn caveat(&self) -> Option<String> {
+        let mut caveats = Vec::from_iter(self.caveat_about_members());
+        if self.lost_partitions > 0 {
+            caveats
+                .push(format!("was made after {} had lost data", counted(self.lost_partitions, "partition")));
+        }
+        if caveats.is_empty() { None } else { Some(caveats.join(", and ")) }
+    }
+
+    fn caveat_about_members(&self) -> Option<String> {
         let missing = self.missing();
         let late = self.names(|member| member.late && member.copied.is_some());
 

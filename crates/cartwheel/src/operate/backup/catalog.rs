@@ -41,6 +41,9 @@ pub struct Backup {
     /// Whether any member is finished, so that values can be read from it.
     #[serde(skip)]
     pub has_values: bool,
+    /// Whether the cluster had lost data, which an earlier backup may still have.
+    #[serde(skip)]
+    pub follows_loss: bool,
     /// The members that the backup lacks, or that did not respond.
     missing: Vec<String>,
     /// Which writes a usable backup may lack, and why.
@@ -60,6 +63,7 @@ impl Backup {
             usable,
             state,
             has_values: !manifest.present().is_empty(),
+            follows_loss: manifest.lost_partitions > 0,
             missing,
             caveat: if usable { manifest.caveat() } else { None },
             began_ms: manifest.began_ms,
@@ -83,6 +87,7 @@ impl Backup {
             usable: false,
             state: State::Insufficient,
             has_values: false,
+            follows_loss: false,
             missing: Vec::new(),
             caveat: None,
         }

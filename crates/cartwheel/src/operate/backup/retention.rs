@@ -12,10 +12,17 @@ pub fn successors<'a>(backups: &'a [Backup], of: &'a Backup) -> impl Iterator<It
 }
 
 /// Returns what `backup prune` deletes: everything that is older than `keep` usable backups of its cluster,
-/// and abandoned attempts from which nothing can be read.
+/// and abandoned attempts from which nothing can be read. The last backup before a loss of data stays.
 pub fn obsolete(backups: &[Backup], keep: usize) -> Vec<&Backup> {
     let mut obsolete = Vec::new();
     for backup in backups {
+        if backup.usable
+            && !backup.follows_loss
+            && successors(backups, backup).all(|later| later.follows_loss)
+        {
+            continue;
+        }
+
         let successors = successors(backups, backup).count();
         let is_abandoned = is_unreadable(backup) && (successors > 0 || !is_recent(backup.began_ms));
         if successors >= keep || is_abandoned {
@@ -36,6 +43,11 @@ pub fn surplus(backups: &[Backup], places: usize) -> Vec<&Backup> {
     ranked.sort_by_key(|backup| !backup.usable);
     surplus.extend(ranked.into_iter().skip(places).rev());
     surplus
+}
+
+/// Returns the index of the newest usable backup from before a loss of data.
+pub fn last_before_loss(backups: &[Backup]) -> Option<usize> {
+    backups.iter().position(|backup| backup.usable && !backup.follows_loss)
 }
 
 fn is_unreadable(backup: &Backup) -> bool {
@@ -70,6 +82,15 @@ mod tests {
     fn prune_keeps_what_can_be_read_or_resumed() {
         let backups = nights(&[Unfinished, Unfinished, Usable, Insufficient, Damaged, Usable, Usable]);
         assert_eq!(names(&obsolete(&backups, 2)), ["1", "6"]);
+    }
+
+    #[test]
+    fn the_last_backup_before_a_loss_stays() {
+        let mut backups = nights(&[Usable; 4]);
+        backups[0].follows_loss = true;
+        backups[1].follows_loss = true;
+        assert_eq!(names(&obsolete(&backups, 1)), ["1", "3"]);
+        assert_eq!(last_before_loss(&backups), Some(2));
     }
 
     #[test]

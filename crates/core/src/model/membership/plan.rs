@@ -340,7 +340,8 @@ impl Plan {
 impl PlanError {
     /// The text of [`PlanError::Departs`] after the name of the node.
     pub const DEPARTS: &'static str = "is gone, or is leaving while a member runs an earlier release, and that cannot be undone; start \
-         the nodes that the change is waiting for, remove them, or join another node if space is short";
+         the nodes that the change is waiting for, remove them (which loses any writes that only they have), \
+         or join another node if space is short";
 
     /// The text of [`PlanError::OldRelease`] after the name of the node.
     pub const OLD_RELEASE: &'static str = "runs an earlier release, which cannot read this release's ring; upgrade it first; until then \

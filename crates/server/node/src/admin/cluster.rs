@@ -514,8 +514,8 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         }
         PlanError::Status { node, status, needed } => {
             let advice = if status.is_gone() && is_new(*node) {
-                "; restart the node, with an empty data directory if it was removed, and it will ask \
-                 to join again"
+                "; restart the node, and it will ask to join again. If it was removed, first move the contents \
+                 of its data directory elsewhere: they may have the last copy of some writes"
             } else {
                 ""
             };

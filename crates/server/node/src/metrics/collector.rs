@@ -60,6 +60,13 @@ impl ReportCollector {
             "Always 1; the labels give the release and its commit",
             [(build, ConstGauge::new(1.0))],
         )?;
+        if let Some(began) = report.disk.as_ref().and_then(|disk| disk.cluster_backed_up_at) {
+            out.family(
+                "cluster_backup_timestamp_seconds",
+                "When the last usable backup of the cluster that includes this node began; 0 if there was none",
+                [(vec![("cluster_name", report.about.cluster.clone())], ConstGauge::new(began as f64))],
+            )?;
+        }
         out.family(
             "member_info",
             "Always 1; the labels give this node's member status and the state of its ring",
@@ -217,11 +224,6 @@ fn disk(report: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
             "backup_timestamp_seconds",
             "When the last complete backup of this node began; 0 if there was none",
             report.backed_up_at.unwrap_or(0),
-        ),
-        (
-            "cluster_backup_timestamp_seconds",
-            "When the last usable backup of the whole cluster that includes this node began; 0 if there was none",
-            report.cluster_backed_up_at.unwrap_or(0),
         ),
     ] {
         out.gauge(name, help, value as f64)?;

@@ -65,9 +65,18 @@ impl Destination {
 
         // A finished backup has just been verified, and takes one of the places.
         let is_finished = current.manifest.state() == State::Usable;
-        let surplus = retention::surplus(&catalog.backups, keep.get() - usize::from(is_finished));
+        let mut places = keep.get() - usize::from(is_finished);
+
+        // Until the operator accepts a loss, the last backup that has the lost keys takes another.
+        if current.manifest.lost_partitions > 0
+            && let Some(index) = retention::last_before_loss(&catalog.backups)
+        {
+            catalog.backups.remove(index);
+            places = places.saturating_sub(1);
+        }
+
         let mut is_verified = is_finished;
-        for backup in surplus {
+        for backup in retention::surplus(&catalog.backups, places) {
             if backup.usable && !is_verified {
                 catalog.verify_successors(&[backup])?;
                 is_verified = true;

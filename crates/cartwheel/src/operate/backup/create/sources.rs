@@ -91,6 +91,7 @@ impl Sources {
             ended_ms: None,
             unfinished: true,
             redundancy: Some(self.redundancy()),
+            lost_partitions: self.report.lost_partitions.as_ref().map_or(0, Vec::len),
             members: names.map(|name| (name.clone(), Member::default())).collect(),
         }
     }
