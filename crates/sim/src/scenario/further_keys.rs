@@ -147,6 +147,8 @@ pub struct FurtherClusterKeys {
     pub deferred_removes_max: Option<u32>,
     /// The number of completed puts that a node remembers. Defaults to that of a real node.
     pub puts_remembered_max: Option<u32>,
+    /// Whether nodes track their complete copies of partitions, as real nodes do. Defaults to `false`.
+    pub keeps_inventory: Option<bool>,
     /// The probability that a get repairs the stale homes it finds. A get that needs all homes always does.
     /// Defaults to 1.
     pub read_repair_chance: Option<Probability>,

@@ -200,6 +200,7 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> NodeConfig {
     config.storage_wait_max.take_if(|_| scenario.further.bug == Some(PlantedBug::OverloadFeedsItself));
     config.tombstone_retention =
         tombstone_retention.filter(|retention| !retention.is_zero()).map(Span::duration);
+    config.keeps_inventory = scenario.further.cluster.keeps_inventory.unwrap_or(false);
     config.set_reap_limits(scenario.further.cluster.reap_limits());
     if let Some(chance) = scenario.further.cluster.read_repair_chance {
         config.set_read_repair_chance((chance.value() * 1e6).round() as u32);
