@@ -17,6 +17,7 @@ this keeps the old data beside the new, and stops at the first error:
 
   (
     set -e
+    if cartwheel cluster ready 2>/dev/null; then echo 'stop the nodes first'; exit 1; fi
     cartwheel backup verify monday
     for node in /tmp/carts/n1 /tmp/carts/n2 /tmp/carts/n3; do
       [ ! -e $node/data ] || mv $node/data $node/data.before-$(date +%s)

@@ -175,6 +175,29 @@ fn a_ring_change_that_begins_during_a_backup_restarts_it() {
     assert_has(&cluster, &dir, &before);
 }
 
+/// The restored nodes reach the boot numbers from which the attempt was copied.
+#[test]
+fn an_attempt_is_not_resumed_across_a_restore() {
+    let mut cluster = filled(3);
+    let [monday, tuesday] = ["monday", "tuesday"].map(|name| path_in(&cluster, name));
+    run(&cluster.nodes[0], &["backup", "create", &monday], 0);
+    let nested = format!("{monday}/n1/inner");
+    assert!(run(&cluster.nodes[0], &["backup", "create", &nested], 2).1.contains("is inside the backup"));
+
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    restart(&mut cluster, &[0, 1, 2]);
+    interrupt_backup(&cluster, &tuesday);
+
+    for node in &mut cluster.nodes {
+        node.kill();
+        node.lose_disk();
+        run(node, &["restore", &monday, "--config", node.config().to_str().unwrap()], 0);
+    }
+    restart(&mut cluster, &[0, 1, 2]);
+    let (_, log) = run(&cluster.nodes[0], &["backup", "create", &tuesday], 0);
+    assert!(log.contains("copying all members again"), "{log}");
+}
+
 #[test]
 fn a_second_run_destroys_no_value_that_can_be_read() {
     let cluster = Cluster::of_three();

@@ -37,7 +37,7 @@ pub enum Interruption {
         name: String,
         why: String,
     },
-    /// The ring has a new target, an absent member has returned, or nobody responds.
+    /// The ring has a new target, a member has returned or restarted, or nobody responds.
     ClusterChanged,
     /// This machine has failed, so a retry would not help.
     Local(anyhow::Error),
@@ -69,6 +69,9 @@ impl Attempt {
         }
         if manifest.identity != fresh.identity {
             bail!("the cluster was still forming");
+        }
+        if manifest.lost_partitions != fresh.lost_partitions {
+            bail!("data has been lost or recovered since");
         }
         let has_new_member = fresh.members.keys().any(|name| !manifest.members.contains_key(name));
         if manifest.ring != fresh.ring || has_new_member {
@@ -211,17 +214,25 @@ fn reopen_download(dir: &Path, name: &str, sources: &Sources) -> Option<Download
     if sources.cluster.status(NodeId::from_name(name)) == Some(MemberStatus::Left) {
         return Download::reopen(&folder);
     }
-    Download::resume(&folder, &sources.available.get(name)?.header)
+
+    let source = sources.available.get(name)?;
+    Download::resume(&folder, &source.header).filter(|download| source.has_run_since(name, &download.cluster))
 }
 
-/// Checks that records have moved only in the expected direction, and that no absent member has returned.
+/// Checks that records have moved only in the expected direction, and that no member has returned or restarted.
 ///
 /// One response is enough, because a ring change drops no record before every member has saved its ring.
 fn check_unchanged(before: &Sources, finder: &mut Finder) -> Result<(), Interruption> {
     let now = finder.look().map_err(|_| Interruption::ClusterChanged)?;
-    let has_new_source = now.available.keys().any(|name| !before.available.contains_key(name));
-    if now.target() > before.target() || has_new_source {
+    if now.target() > before.target() {
         return Err(Interruption::ClusterChanged);
+    }
+
+    for (name, source) in &now.available {
+        let earlier = before.available.get(name);
+        if !earlier.is_some_and(|earlier| source.has_run_since(name, &earlier.cluster)) {
+            return Err(Interruption::ClusterChanged);
+        }
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use super::attempt::Attempt;
 use super::meter::Meter;
 use super::sources::Sources;
 use crate::common::backup_folder::{self, MANIFEST, Manifest, State, is_recent};
-use crate::common::duration::{age, date};
+use crate::common::duration::{age, date, now_ms};
 use crate::common::files::cannot_write;
 use crate::operate::backup::catalog::Catalog;
 use crate::operate::backup::retention;
@@ -36,10 +36,20 @@ impl Destination {
             bail!("{path} is a backup; with --keep, name the folder that contains the backups");
         }
 
+        // Pruning the outer backup would delete the inner one.
+        let parent =
+            std::path::absolute(dir)?.ancestors().skip(1).find_map(|outer| outer.canonicalize().ok());
+        for outer in parent.unwrap_or_default().ancestors() {
+            if matches!(Manifest::read(outer), Ok(Some(_))) {
+                bail!("{path} is inside the backup {}; name a folder beside it", outer.display());
+            }
+        }
+
         if dir.exists() && !is_backup {
             let is_empty = is_unused(dir).map_err(|error| cannot_write(dir, &error))?;
             if keep.is_none() && !is_empty {
-                bail!("{path} is not empty; name a new folder, such as {}", dir.join("monday").display());
+                let example = dir.join(folder_name(now_ms()));
+                bail!("{path} is not empty; name a new folder, such as {}", example.display());
             }
         }
         Ok(Self { dir: dir.to_owned(), keep, lock: None, inner_lock: None, deleted: Vec::new() })
@@ -67,7 +77,7 @@ impl Destination {
         let is_finished = current.manifest.state() == State::Usable;
         let mut places = keep.get() - usize::from(is_finished);
 
-        // Until the operator accepts a loss, the last backup that has the lost keys takes another.
+        // While the cluster reports a loss, the last backup that has the lost keys takes another.
         if current.manifest.lost_partitions > 0
             && let Some(index) = retention::last_before_loss(&catalog.backups)
         {

@@ -37,7 +37,7 @@ const FAILURES_MAX: usize = 3;
 pub struct Source {
     pub client: Client,
     pub header: Bytes,
-    cluster: Cluster,
+    pub cluster: Cluster,
     riak_defaults: bool,
     w: Option<u8>,
     connection: Option<Connection>,
@@ -49,6 +49,15 @@ impl Source {
         let header = Bytes::from(store.0);
         let cluster = Download::cluster_in(&header).context("it has not saved a cluster state yet")?;
         Ok(Self { client, header, cluster, riak_defaults, w, connection: None })
+    }
+
+    /// Returns whether this member, `name`, is in the same boot as when it saved the state `earlier`.
+    ///
+    /// Pages name only the number of their boot, which a node uses again after it is restored from a backup.
+    pub fn has_run_since(&self, name: &str, earlier: &Cluster) -> bool {
+        let node = NodeId::from_name(name);
+        let [then, now] = [earlier, &self.cluster].map(|state| state.members.get(&node));
+        then.map(|member| &member.boots) == now.map(|member| &member.boots)
     }
 
     /// Fetches a page. A lost connection is retried, because a failure costs the partition's earlier pages.
